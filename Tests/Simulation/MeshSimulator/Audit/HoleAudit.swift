@@ -40,8 +40,8 @@ struct HoleAudit {
         return fleet.members.first { $0 !== node && intactFrontier(of: name, at: $0) >= position }
     }
 
-    /// The author's neighbours take only its word, and the centre only that of a linked server of its
-    /// site. A server that may have lost a write of its own in that scope cannot give it.
+    /// The author's neighbours take only its word, and the centre only that of a linked server of
+    /// its site. A server that may have lost a write of its own in that scope cannot give it.
     private func awaitsServerWithOwnHole(_ node: SimulatedNode, in name: LogName) -> Bool {
         guard let author = fleet.members.first(where: { $0.id == name.author.node }),
             node.site == author.site || node.site == "centre"

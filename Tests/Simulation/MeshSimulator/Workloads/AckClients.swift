@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshCore
+internal import MeshEngine
 internal import MeshOracle
 internal import MeshReplication
 internal import MeshRules
 internal import MeshRuntime
 internal import MeshStore
+internal import MeshTrust
 
 /// The acknowledgement level that a scenario's clients ask for.
 package enum AckChoice: String, Sendable {
@@ -35,6 +37,8 @@ final class AckClients {
     private static let randomPollsMax: Int = 4
     private static let finalPollsMax: Int = 6
     private static let finalWait: Duration = .seconds(5)
+    /// A link with a long round trip times out after up to two minutes.
+    private static let deadLinkTimeout: Duration = .seconds(125)
 
     var choice: AckChoice = .random
     /// Clients do not poll between this time and `resolveAll`, so that the mesh converges unaided.
@@ -172,6 +176,9 @@ final class AckClients {
     ///
     /// - Throws: `RunFailure` if a 202 has nothing to poll, or does not resolve although it could.
     func resolveAll() throws {
+        scheduler.run(until: scheduler.now.advanced(by: Self.deadLinkTimeout)) {
+            log.mayContinue() && hasDeadLink
+        }
         var pollsLeft: Int = Self.finalPollsMax
         while log.failure == nil {
             accepted = try accepted.filter(mustResolve)
@@ -191,6 +198,15 @@ final class AckClients {
         }
     }
 
+    /// Whether a member still holds a link that its peer has lost.
+    private var hasDeadLink: Bool {
+        var peers: [NodeID: [NodeID]] = [:]
+        for node in fleet.members { peers[node.id] = node.engine?.peers.map(\.certificate.node) }
+        return peers.contains { node, others in
+            others.contains { peers[$0]?.contains(node) == false }
+        }
+    }
+
     private func mustResolve(_ request: Request) throws -> Bool {
         // The 202 of a request without a promise has been counted as exempt.
         guard !request.isMet, let promise = request.promise else { return false }
@@ -204,7 +220,13 @@ final class AckClients {
             ConfirmationAudit.reaches(
                 request.level, of: promise, withServersAt: members.map(\.site))
         else { return false }
-        guard history.hasLostData(node), knows(pending, at: node) == false else { return true }
+        let isRevoked: Bool = promise.versions.contains { name, version in
+            let log = LogName(scope: name.scope, author: version.dot.author)
+            return fleet.isCutOff(version.dot.sequence, of: log)
+        }
+        guard history.hasLostData(node) || isRevoked, knows(pending, at: node) == false else {
+            return true
+        }
         // The server's own claim to have lost the request is no excuse.
         if history.wasRolledBack(node) || audit.isLost(promise) { return false }
         let holes = HoleAudit(scheduler: scheduler, log: log, fleet: fleet)
