@@ -314,10 +314,7 @@ package struct Engine {
         let (message, link) = (request.message, links[id])
         gateway.ingestCompleted(in: message.scope, madeProgress: outcome.madeProgress, now: now)
         replicator.didStore(message, outcome: outcome, from: id, links: links, now: now, &out)
-        acks.responder.didStore(message, outcome: outcome, isDeparting: departure.isDeparting, &out)
-        if outcome.madeProgress, message.author.node == links.own.node {
-            acks.requester.didRegainWrites(now: now)
-        }
+        acks.didStore(message, outcome: outcome, isDeparting: departure.isDeparting, now: now, &out)
         if outcome.madeProgress { negotiator.storedRecords(in: message, routes: routes, &out) }
         delivery.didStore(message.log, outcome, from: id, links: links, now: now)
         let isFinished: Bool = replicator.finishIngest(

@@ -14,8 +14,10 @@ struct AckExchange {
     var requester: Acknowledger
     var responder: AckResponder
     private var probes: ProbeResponder
+    private let node: NodeID
 
     init(own: Certificate, identity: Membership.Identity, seed: UInt64) {
+        node = own.node
         requester = Acknowledger(own: own, mesh: identity.mesh, seed: seed)
         responder = AckResponder(identity: identity)
         probes = ProbeResponder(identity: identity)
@@ -42,6 +44,14 @@ struct AckExchange {
             probes.didCheck(listing, result: isDeparting ? nil : check, on: link, &out)
         default: assertionFailure("the engine routes other inputs elsewhere")
         }
+    }
+
+    mutating func didStore(
+        _ message: CommitsMessage, outcome: IngestOutcome, isDeparting: Bool, now: Instant,
+        _ out: inout Output
+    ) {
+        responder.didStore(message, outcome: outcome, isDeparting: isDeparting, &out)
+        if outcome.madeProgress, message.author.node == node { requester.didRegainWrites(now: now) }
     }
 
     mutating func receive(
