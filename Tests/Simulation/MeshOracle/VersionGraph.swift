@@ -51,7 +51,7 @@ public struct VersionGraph<Writer: Hashable & Sendable>: Sendable {
     /// Records a client's write at a server whose live versions were `held`.
     public mutating func write(_ version: Version, over held: [Version]) {
         meet(held)
-        // Whoever has seen a version of a log follows the earlier ones of that log too.
+        // A write that supersedes a version also supersedes the earlier ones of that log.
         let seen: [Version] = held.filter(version.mayReplace) + [version]
         var entry = Entry(number: nextNumber)
         for (old, oldEntry) in entries where version.mayReplace(old) {
