@@ -198,10 +198,12 @@ final class AckClients {
         }
     }
 
-    /// Whether a member still holds a link that its peer has lost.
+    /// Whether a member still holds a link that its peer has lost, if only by being down.
     private var hasDeadLink: Bool {
         var peers: [NodeID: [NodeID]] = [:]
-        for node in fleet.members { peers[node.id] = node.engine?.peers.map(\.certificate.node) }
+        for node in fleet.members {
+            peers[node.id] = node.engine?.peers.map(\.certificate.node) ?? []
+        }
         return peers.contains { node, others in
             others.contains { peers[$0]?.contains(node) == false }
         }
