@@ -131,7 +131,11 @@ public struct Oracle: Sendable {
     }
 
     /// Records an acknowledgement, which means that the write is on that server's disk.
+    ///
+    /// No peer accepts a retry that a revoked server applies, so its acknowledgement says nothing
+    /// about whether any attempt will survive.
     public mutating func acknowledge(_ id: WriteID, on disk: DiskID? = nil) {
+        if let disk, revoked.contains(disk), writes[id].retryDisks.contains(disk) { return }
         writes[id].isAcknowledged = true
         addReplica(id, on: disk ?? writes[id].disk)
     }
@@ -140,8 +144,11 @@ public struct Oracle: Sendable {
     ///
     /// The write must be shown only once, and whatever replaces one copy replaces both. A value
     /// that it replaced on only one of the two servers may or may not be shown.
+    ///
+    /// - Parameter batch: The writes of the same request. The server may show the later ones before
+    ///   it responds, but it did not hold them when it applied this one.
     public mutating func recordRetry(
-        _ id: WriteID, saw: [WriteID], on disk: DiskID, site: Set<DiskID>
+        _ id: WriteID, in batch: [WriteID] = [], saw: [WriteID], on disk: DiskID, site: Set<DiskID>
     ) {
         writes[id].retryDisks.insert(disk)
         writes[id].retrySite.formUnion(site)
@@ -150,7 +157,7 @@ public struct Oracle: Sendable {
         guard writes[id].kind == .register else { return }
         let held = (byCell[writes[id].cell] ?? []).filter { writes[$0].holders.contains(disk) }
         var replacedHere: Set<WriteID> = []
-        for seen in Set(saw).union(held)
+        for seen in Set(held).subtracting(batch.filter { $0 > id }).union(saw)
         where seen != id && writes.indices.contains(seen) && writes[seen].kind == .register {
             replacedHere.formUnion(writes[seen].replaces.union([seen]))
         }

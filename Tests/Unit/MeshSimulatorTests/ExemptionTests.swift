@@ -85,6 +85,32 @@ import Testing
         #expect(oracle.exemptions == [.retry: 1] && accepts([old, new]))
     }
 
+    @Test mutating func `cover what only one attempt of a batch replaced, but not its result`() {
+        let old = put(on: 0)
+        let first = put(on: 0, over: [old])
+        let last = put(on: 0, over: [first])
+        // A feed consumer reads the second server before that server responds to the retry.
+        oracle.observe(cell, shows: [last], on: 1)
+        for id in [first, last] {
+            oracle.recordRetry(id, in: [first, last], saw: [], on: 1, site: [0, 1])
+            oracle.acknowledge(id, on: 1)
+        }
+        #expect(accepts([last]) && accepts([old, last]))
+        #expect(!accepts([]) && !accepts([old]) && !accepts([first, last]))
+    }
+
+    @Test mutating func `cover a retry at a revoked server until the first server acknowledges`() {
+        let old = put(on: 0)
+        oracle.observe(cell, shows: [old], on: 1)
+        oracle.revoke([1], witness: [cell: [old]])
+        let new = oracle.write(cell, .register, isDeletion: false, saw: [old], on: 0)
+        oracle.recordRetry(new, saw: [old], on: 1, site: [0, 1])
+        oracle.acknowledge(new, on: 1)
+        #expect(accepts([old]) && accepts([new]))
+        oracle.acknowledge(new)
+        #expect(!accepts([old]) && accepts([new]))
+    }
+
     @Test mutating func `count only acknowledged writes to a key that a Byzantine server wrote`() {
         put(on: 0)
         _ = oracle.write(cell, .register, isDeletion: false, saw: [], on: 0)

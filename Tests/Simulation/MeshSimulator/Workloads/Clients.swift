@@ -217,14 +217,16 @@ final class Clients {
                     }
                     if isDuplicate {
                         log.mark(.takenTwice)
-                        history.oracle.recordRetry(id, saw: saw, on: node.index, site: site)
+                        history.oracle.recordRetry(
+                            id, in: prepared.ids, saw: saw, on: node.index, site: site)
                     }
                     history.oracle.acknowledge(id, on: node.index)
                 }
             }
         } died: { [history] in
             for (id, saw) in shown.joined() {
-                history.oracle.recordRetry(id, saw: saw, on: node.index, site: site)
+                history.oracle.recordRetry(
+                    id, in: prepared.ids, saw: saw, on: node.index, site: site)
             }
         }
     }
