@@ -14,9 +14,11 @@ package enum PurgeJob: Sendable {
     case rows(LogName, ClosedRange<UInt64>, [(row: StoredRow, action: PurgeRule.Action)])
     /// Restores hidden rows that no list names any more.
     case restore([ScopedVersion])
-    /// Marks corrupt records as repaired because no peer would resend them: they are purged or
-    /// superseded.
+    /// Marks corrupt records as repaired because they are purged, so no peer would resend them.
     case abandonRepair(LogName, SequenceSet)
+    /// Marks corrupt records as repaired because they are superseded, and removes their rows. A
+    /// record that has become live again keeps its mark.
+    case closeHoles(LogName, SequenceSet)
     /// Replaces a commit that lost a fork with a copy that lacks the erased records.
     case replaceLoser(Digest, with: CommitsMessage)
     /// Rewrites a page of `DiscardArchive`, which keeps records removed by revocations and forks.
@@ -35,6 +37,9 @@ package enum PurgeJob: Sendable {
         case .rows(let log, let range, _):
             reads.commits[log, default: []].append(range)
             reads.records[log, default: []].append(range)
+        case .closeHoles(let log, let holes):
+            reads.commits[log, default: []] += holes.ranges
+            reads.records[log, default: []] += holes.ranges
         case .restore(let hidden):
             for row in hidden {
                 let sequence: UInt64 = row.version.dot.sequence
@@ -62,6 +67,9 @@ package enum PurgeJob: Sendable {
             }
         case .abandonRepair(let log, let set):
             for range in set.ranges { work.change(.markRepaired(log, range)) }
+        case .closeHoles(let log, let holes):
+            for range in holes.ranges { Self.closeHoles(range, of: log, in: &work) }
+            return log
         case .replaceLoser(let hash, let message):
             work.change(.removeLosingCommit(hash))
             work.change(.storeLosingCommit(hash, of: message.author.node, message))
@@ -93,11 +101,39 @@ package enum PurgeJob: Sendable {
             case .hide, .remove: continue
             }
         }
+        shrinkCommits(range, of: log, without: removed, in: &work)
+    }
+
+    private static func shrinkCommits(
+        _ range: ClosedRange<UInt64>, of log: LogName, without removed: [UInt64: Digest],
+        in work: inout Workspace
+    ) {
         work.counts.purged += removed.count
         // A commit keeps the hash of each removed record, so that its signature still verifies.
         for commit in work.commits(of: log, overlapping: range) {
             work.shrink(commit, without: removed)
         }
+    }
+
+    private static func closeHoles(
+        _ range: ClosedRange<UInt64>, of log: LogName, in work: inout Workspace
+    ) {
+        var removed: [UInt64: Digest] = [:]
+        var live: [ClosedRange<UInt64>] = []
+        for (version, isLive) in work.records(of: log, in: range) {
+            let sequence: UInt64 = version.dot.sequence
+            if isLive {
+                live.append(sequence...sequence)
+            } else {
+                // The scrub would report a row again whose signed commit is lost.
+                work.remove(log, sequence)
+                removed[sequence] = version.id
+            }
+        }
+        for closed in SequenceSet([range]).subtracting(SequenceSet(live)).ranges {
+            work.change(.markRepaired(log, closed))
+        }
+        if !removed.isEmpty { shrinkCommits(range, of: log, without: removed, in: &work) }
     }
 
     private static func isStored(

@@ -29,20 +29,23 @@ package struct PurgeJobs: Sendable {
 
     func run(_ job: PurgeJob) throws(StoreError) { try wait { .purge(job, $0) } }
 
-    /// Stops waiting for corrupt records that were superseded. This reads the database, but does
-    /// not wait for the writer.
+    /// Stops waiting for corrupt records that were superseded, as many as fit in one job. The rest
+    /// need another call. This reads the database, but does not wait for the writer.
     package func closeHoles(_ holes: SequenceSet, of log: LogName) throws {
-        // The scrub would report a row again whose signed commit is lost.
-        let removals: [PurgeJob] = try store.read { snapshot in
-            try holes.ranges.compactMap { range -> PurgeJob? in
-                let unsigned: [StoredRow] = try snapshot.rows(of: log, in: range)
-                    .filter { !$0.isLive }
-                return unsigned.isEmpty ? nil : .rows(log, range, unsigned.map { ($0, .remove) })
+        let batch: SequenceSet = try store.read { snapshot in
+            var taken: [ClosedRange<UInt64>] = []
+            var byteCount: Int = 0
+            for sequence in holes.ranges.joined() {
+                if byteCount >= PurgeSweep.bytesPerJob { break }
+                taken.append(sequence...sequence)
+                for row in try snapshot.rows(of: log, in: sequence...sequence) {
+                    byteCount += PurgeSweep.cost(of: row)
+                }
             }
+            return SequenceSet(taken)
         }
-        for job in removals + [.abandonRepair(log, holes)] {
-            writer.submit(.purge(job) { [store] in store.report($0, of: "close a log's holes") })
-        }
+        let job: PurgeJob = .closeHoles(log, batch)
+        writer.submit(.purge(job) { [store] in store.report($0, of: "close a log's holes") })
     }
 
     func write(_ requests: [WriteRequest]) throws(StoreError) {

@@ -12,7 +12,7 @@ struct PurgeSweep {
 
     private static let restoresPerJob = 256
     /// What one job may write to the write-ahead log. It has to fit on a disk that is nearly full.
-    private static let bytesPerJob = 2 << 20
+    static let bytesPerJob: Int = 2 << 20
     /// The index pages that a row is assumed to change.
     private static let overheadPerRow = 6 << 10
 
@@ -67,6 +67,9 @@ struct PurgeSweep {
         return isComplete
     }
 
+    /// What a change to a row counts against `bytesPerJob`.
+    static func cost(of row: StoredRow) -> Int { row.bytes.count + overheadPerRow }
+
     /// Splits the steps into batches of about `bytesPerJob`. No steps give one empty batch.
     private static func split(_ steps: [Step]) -> [[Step]] {
         var (parts, byteCount): ([[Step]], Int) = ([[]], 0)
@@ -76,7 +79,7 @@ struct PurgeSweep {
                 byteCount = 0
             }
             parts[parts.count - 1].append(step)
-            byteCount += step.row.bytes.count + overheadPerRow
+            byteCount += cost(of: step.row)
         }
         return parts
     }
