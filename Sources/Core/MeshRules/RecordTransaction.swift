@@ -36,6 +36,8 @@ package struct RecordTransaction: Sendable {
         case removingLogs(EmptyLogRemoval)
         /// Archives our records that, because of a fork, a peer overwrote without having seen them.
         case archivingForkLosses
+        /// Lists the records that became live behind a frontier, for the change feed.
+        case listingRestored
     }
 
     /// A `RecordJob`, which documents the cases, with the records of a peer's message decoded.
@@ -154,6 +156,9 @@ package struct RecordTransaction: Sendable {
             }
             return finish()
         case .reconcilingRetries, .archivingForkLosses: return finish()
+        case .listingRestored:
+            work.saveRestored(at: input.wallMilliseconds)
+            return finish()
         case .removingLogs(let job):
             job.finish(in: &work, writer: writer.author.current)
             return finish()
@@ -282,7 +287,7 @@ package struct RecordTransaction: Sendable {
         return wait(.revivingSuperseded(job), job.initialReads)
     }
 
-    /// Runs the last three phases, and assembles the result. Each phase may wait for reads, after
+    /// Runs the last four phases, and assembles the result. Each phase may wait for reads, after
     /// which this function is called again.
     private mutating func finish() -> TransactionStep {
         writer.signDrafts(in: &work)
@@ -299,6 +304,7 @@ package struct RecordTransaction: Sendable {
         {
             return wait(.archivingForkLosses, reads)
         }
+        if let reads = work.readsForRestored { return wait(.listingRestored, reads) }
         for change in work.revisions.changes(at: input.wallMilliseconds) { work.change(change) }
         result.findings = IncidentDetector.saveFindings(&work, input: input)
         result.committed = writer.committed

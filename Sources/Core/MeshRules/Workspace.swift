@@ -20,6 +20,8 @@ struct Workspace {
     private(set) var touchedKeys = TouchedKeys()
     private(set) var logGrowth: LogGrowth = LogGrowth()
     var revisions: ScopeRevisions = ScopeRevisions()
+    /// The additions to each scope's `RestoredRecords`.
+    var restoredDots: [Scope: Set<Dot>] = [:]
     var counts: RuleCounts = RuleCounts()
     var cache: RuleCache = RuleCache()
     /// Incidents to report to the operator, such as a fork (two commits at one log position).
@@ -233,6 +235,7 @@ struct Workspace {
     mutating func revive(_ scoped: ScopedVersion) {
         records[scoped.log]?[scoped.version.dot.sequence]?.isLive = true
         change(.revive(scoped.log, scoped.version.dot.sequence))
+        markRestored(scoped.version, in: scoped.scope)
         loaded.keys[KeyName(scope: scoped.scope, key: scoped.version.record.key), default: []]
             .append(scoped.version)
     }

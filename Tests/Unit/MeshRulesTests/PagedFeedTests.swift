@@ -186,6 +186,61 @@ private struct Consumer {
         #expect(follower.scanPosition == (isWriter ? Dot(author: author, sequence: 0) : nil))
     }
 
+    /// Both servers first receive the log without its second commit, as if that were superseded.
+    @Test(arguments: StoreKind.allCases)
+    func `sends a state that the new server restored behind the consumer's frontier`(
+        kind: StoreKind
+    ) async throws {
+        let (one, two, mesh) = try await stores(kind)
+        let peer = PeerWriter(mesh.identity("peer"))
+        var commits: [Commit] = []
+        for key in ["a", "b", "c"] {
+            let commit: Commit = peer.commit(
+                prices, [try peer.record(key)], first: UInt64(commits.count + 1),
+                previous: commits.last?.header.id(in: mesh.root.meshID))
+            commits.append(commit)
+        }
+        for store in [one, two] {
+            try store.reader.certificates.add(peer.identity.certificate)
+            #expect(try await store.receive(peer.run([commits[0], commits[2]])).stored == 2)
+        }
+        var consumer = Consumer()
+        #expect(try consumer.read(one) == ["a=v", "c=v"])
+        #expect(try await two.receive(peer.fill([commits[1]])).stored == 1)
+        #expect(try consumer.read(two) == ["b=v"])
+        #expect(try consumer.read(two) == [])
+        var newcomer = Consumer()
+        #expect(try newcomer.read(two) == ["a=v", "b=v", "c=v"])
+    }
+
+    @Test func `distrusts recent cursors once a restored record is no longer listed`() {
+        let author = Author(node: TestMesh.bytes(1, 0), generation: WriterGeneration(1))
+        let count = UInt64(RestoredRecords.countMax)
+        var list = RestoredRecords(decoding: nil)
+        list.add(Set((1...count).map { Dot(author: author, sequence: $0) }), at: 1000)
+        #expect(!list.isIncomplete(for: .beginning))
+        list.add([Dot(author: author, sequence: count + 1)], at: 9_000_000)
+        let stored = RestoredRecords(decoding: list.encoded)
+        #expect(stored.entries.map(\.dot.sequence) == Array(2...(count + 1)))
+        #expect(stored.isIncomplete(for: FeedPosition(at: 3_600_000)))
+        #expect(!stored.isIncomplete(for: FeedPosition(at: 3_602_000)))
+    }
+
+    /// The server has a summary of a log, but not yet the log. It will send the log's states again.
+    @Test func `renews event ids when it forgets a summarised log`() {
+        let author = Author(node: TestMesh.bytes(1, 0), generation: WriterGeneration(1))
+        let local = Author(node: TestMesh.bytes(2, 0), generation: WriterGeneration(1))
+        var progress = ScopeProgress(filterHash: 0)
+        progress.markDelivered(Dot(author: author, sequence: 1), isState: true)
+        var follower = ScopeFollower(prices, progress)
+        let snapshot = ScopeSnapshot(
+            heads: [], declaredEnds: [author: 1], revoked: RevokedLogs(), isRepairing: false,
+            localAuthor: local)
+        _ = follower.plan(snapshot, at: .zero) { _, _ in nil }
+        #expect(follower.progress.frontier(of: author) == 0)
+        #expect(follower.progress.eventIDSalt != progress.eventIDSalt)
+    }
+
     @Test func `withholds a corrupt entry, and sends it once it is repaired`() async throws {
         let (one, two, mesh) = try await stores(.sqlite)
         var consumer = Consumer()

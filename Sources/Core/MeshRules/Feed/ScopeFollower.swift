@@ -12,14 +12,17 @@ package struct ScopeSnapshot {
     let revoked: RevokedLogs
     let isRepairing: Bool
     let localAuthor: Author
+    let restored: [RestoredRecords.Entry]
 
     /// - Parameter heads: In the order in which the logs are to be scanned.
     package init(
         heads: [(log: LogName, head: LogHead)], declaredEnds: [Author: UInt64],
-        revoked: RevokedLogs, isRepairing: Bool, localAuthor: Author
+        revoked: RevokedLogs, isRepairing: Bool, localAuthor: Author,
+        restored: [RestoredRecords.Entry] = []
     ) {
         (self.heads, self.declaredEnds, self.localAuthor) = (heads, declaredEnds, localAuthor)
         (self.revoked, self.isRepairing) = (revoked, isRepairing)
+        self.restored = restored
     }
 }
 
@@ -33,7 +36,8 @@ package struct ScopeSnapshot {
 ///
 /// 1. B waits as long as B lags and would send older states than the consumer has (`wouldRegress`).
 /// 2. B scans each log for the unread records before the new cursor.
-/// 3. B streams the feed from the cursor.
+/// 3. B streams the feed from the cursor. On first reaching the end, B resends the keys of its
+///    `RestoredRecords`, which the frontiers cover although the consumer may lack them.
 ///
 /// If the wait times out, or the consumer has read records that were revoked, forked or rolled
 /// back, the whole scope is sent again (a *reset*). See the article `FeedProgress`.
@@ -60,6 +64,8 @@ package struct ScopeFollower: Sendable {
     private var firstAfterCursor = UInt64.max
     /// The logs in which the consumer may be behind this server, until `finishCatchUp` runs.
     private var logsToAdvance: Set<Author> = []
+    /// The restored records that were resent, or that the scan or the stream delivers anyway.
+    private var handledRestored: Set<RestoredRecords.Entry> = []
 
     /// Starts from a consumer's progress. Call `plan` next.
     package init(_ scope: Scope, _ progress: ScopeProgress) {
@@ -93,6 +99,7 @@ package struct ScopeFollower: Sendable {
             progress.markUnwanted(log.author, upTo: head.frontier)
             logsToAdvance.insert(log.author)
         }
+        handledRestored = Set(snapshot.restored)
         phase = .streaming
     }
 
@@ -152,6 +159,7 @@ package struct ScopeFollower: Sendable {
         logsToAdvance.formUnion(unreadLogs.map(\.log.author))
         if needsReset || (phase != .streaming && !progress.isCurrentAtCursor) {
             logsToScan = unreadLogs.reversed().map(\.log.author)
+            handledRestored = Set(snapshot.restored.filter { !progress.covers($0.dot) })
             (lastScanned, firstAfterCursor) = (nil, .max)
             // A forked log has two histories, so sequence numbers do not show which server lags.
             // The consumer may get an older state now and the newer state again later. Change the
@@ -298,6 +306,33 @@ package struct ScopeFollower: Sendable {
     }
 
     // MARK: Catching up
+
+    /// Returns the restored records to pass to `resend` before `finishCatchUp`. A consumer that is
+    /// current at its cursor needs none, because `stream` then skips no record.
+    package mutating func unsentRestored(among list: () throws -> RestoredRecords) rethrows
+        -> [RestoredRecords.Entry]
+    {
+        guard phase == .streaming, !progress.isCurrentAtCursor else { return [] }
+        let entries: [RestoredRecords.Entry] = try list().entries
+        handledRestored.formIntersection(entries)
+        return entries.filter { progress.covers($0.dot) && !handledRestored.contains($0) }
+    }
+
+    /// Returns the state of a restored record's key. Its ID is new, because the key may have
+    /// returned to a state that the consumer has seen.
+    ///
+    /// - Parameter versions: The live versions of the key; nil if the record is no longer live, or
+    ///   the consumer filters it out.
+    package mutating func resend(_ entry: RestoredRecords.Entry, of versions: [StoredVersion]?)
+        -> FeedItem?
+    {
+        handledRestored.insert(entry)
+        guard let versions, let key = versions.first?.record.key else { return nil }
+        progress.renewEventIDs()
+        progress.markDelivered(entry.dot, isState: true)
+        return FeedItem(
+            stateOf: KeyName(scope: scope, key: key), versions, salt: progress.eventIDSalt)
+    }
 
     /// Advances the progress to the ends of the logs, once the feed has no further entry. Returns
     /// the event `complete` if this finishes a reset.

@@ -163,7 +163,7 @@ package struct ScopeProgress: Sendable {
     ///
     /// - Parameters:
     ///   - declaredEnds: The last sequence numbers that authors have declared for their finished
-    ///     logs. If such a log is not in `heads`, it has no live records.
+    ///     logs. If such a log is not in `heads`, it has no live records at this server.
     ///   - commitHash: Looks up the commit that contains a record; nil if it is no longer stored.
     /// - Returns: False if the consumer has read another branch of a forked log.
     package mutating func compare(
@@ -184,6 +184,9 @@ package struct ScopeProgress: Sendable {
                 // A finished log was dropped on purpose. Any other absent log has yet to arrive.
                 if (declaredEndsByTag[tag] ?? 0) >= progress.highest {
                     set(nil, for: tag)
+                    // The summary may have arrived before the log's live records. A key then gets
+                    // an older state, and later returns to the state that the consumer has now.
+                    if hasStates { renewEventIDs() }
                 } else {
                     logsAheadOfServer.insert(tag)
                 }

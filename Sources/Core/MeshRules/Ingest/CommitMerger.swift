@@ -49,8 +49,9 @@ struct CommitMerger {
         in work: inout Workspace, followUps: inout FollowUps, outcome: inout IngestOutcome
     ) {
         let (commit, header) = (admitted.commit, admitted.commit.header)
+        let frontier: UInt64 = work.head(header.log).frontier
         // A fork's winner may begin behind the frontier and end beyond it.
-        if !isBehindFrontier, header.first <= work.head(header.log).frontier {
+        if !isBehindFrontier, header.first <= frontier {
             work.revisions.add(header.log, at: header.last)
         }
         // When a corrupt commit is deleted, its records stay. So rows may exist without `stored`.
@@ -75,6 +76,7 @@ struct CommitMerger {
                     version, bytes: commit.records[index], into: header.scope,
                     isBehindFrontier: isBehindFrontier,
                     in: &work, followUps: &followUps, outcome: &outcome)
+                if isLive, sequence <= frontier { work.markRestored(version, in: header.scope) }
             }
             rows[sequence] = StoredCommit.Row(id: id, isLive: isLive)
         }

@@ -153,6 +153,10 @@ package struct PagedFeed: Sendable {
             }
             progress.resume(with: cursorValidity, filterHash: filterHash)
             if subscription.wantsReset { progress.requireReset() }
+            if let cursor = subscription.cursor, cursorValidity != .valid, progress.hasStates {
+                let restored: RestoredRecords = try store.read { try $0.restoredRecords(in: scope) }
+                if restored.isIncomplete(for: cursor.position) { progress.requireReset() }
+            }
             if isIncluded, progress.erasures != ErasureProgress() {
                 progress.erasures.reconcile(
                     with: try store.read { try sendableErasures(in: scope, $0) })
@@ -246,7 +250,7 @@ package struct PagedFeed: Sendable {
             heads: heads.reversed(), declaredEnds: try snapshot.summarisedLogs(in: scope),
             revoked: try snapshot.fetch(ReadSet()).revokedLogs,
             isRepairing: try store.repairs.isIncomplete(scope, in: snapshot),
-            localAuthor: store.author)
+            localAuthor: store.author, restored: try snapshot.restoredRecords(in: scope).entries)
         if skippingExisting {
             followers[scope]?.skipExisting(scopeSnapshot)
         } else {
@@ -360,6 +364,7 @@ package struct PagedFeed: Sendable {
         throws
     {
         for scope in scopesCatchingUp.sorted() {
+            try resendRestored(in: scope, into: &page, from: snapshot)
             if page.isFull { return }
             page.add(
                 try followers[scope]?.finishCatchUp(
@@ -370,6 +375,26 @@ package struct PagedFeed: Sendable {
         if wantsErasures, try !fitAllErasures(into: &page, from: snapshot) { return }
         page.advancedLogs = page.advancedLogs.filter { waitingScopes.contains($0.scope) }
         page.isCaughtUp = true
+    }
+
+    private mutating func resendRestored(
+        in scope: Scope, into page: inout Page, from snapshot: any RecordSnapshot
+    ) throws {
+        if page.isFull { return }
+        let unsent: [RestoredRecords.Entry]? = try followers[scope]?.unsentRestored {
+            try snapshot.restoredRecords(in: scope)
+        }
+        for entry in unsent ?? [] where !page.isFull {
+            let log = LogName(scope: scope, author: entry.dot.author)
+            let sequence: UInt64 = entry.dot.sequence
+            var live: [StoredVersion]?
+            if let row = try snapshot.rows(of: log, in: sequence...sequence).first, row.isLive {
+                let name = KeyName(scope: scope, key: row.version.record.key)
+                live = try versions(of: name, nil, from: snapshot)
+            }
+            page.add(followers[scope]?.resend(entry, of: live))
+            scopesToReport.insert(scope)
+        }
     }
 
     /// The erasures of a scope; nil if there are none, or they have to wait for their completion.
@@ -435,6 +460,10 @@ extension FeedEntry {
 }
 
 extension RecordSnapshot {
+    fileprivate func restoredRecords(in scope: Scope) throws -> RestoredRecords {
+        RestoredRecords(decoding: try metadata(RestoredRecords.name(of: scope)))
+    }
+
     func commitID(of log: LogName, containing sequence: UInt64) throws -> Digest? {
         try commit(of: log, containing: sequence)?.header.id(in: mesh)
     }
