@@ -13,7 +13,7 @@ package enum ContentPath {
         guard (1...ContentSpecification.pathBytesMax).contains(bytes.count) else {
             return "a path has 1 to \(ContentSpecification.pathBytesMax) bytes"
         }
-        guard let text = String(validating: bytes, as: UTF8.self) else { return "not UTF-8" }
+        guard String(validating: bytes, as: UTF8.self) != nil else { return "not UTF-8" }
         if bytes.contains(where: { $0 < 0x20 || $0 == 0x7f || $0 == 0x5c }) {
             return "control characters and backslashes are not allowed"
         }
@@ -25,10 +25,12 @@ package enum ContentPath {
             if part.elementsEqual([0x2e]) || part.elementsEqual([0x2e, 0x2e]) {
                 return "'.' and '..' are not allowed"
             }
-        }
-        for part in text.split(separator: "/") {
-            let stem = part.split(separator: ".", omittingEmptySubsequences: false).first ?? ""
-            if windowsDevices.contains(stem.lowercased()) { return "the name of a device" }
+            let stem: ArraySlice<UInt8> = part.prefix { $0 != 0x2e }
+            if stem.count <= 4,
+                windowsDevices.contains(String(decoding: stem, as: UTF8.self).lowercased())
+            {
+                return "the name of a device"
+            }
         }
         return nil
     }
