@@ -205,7 +205,8 @@ targets += [
         list(
             store, ["MeshBackup", "MeshContent", "MeshDiscovery", "MeshQuery", "MeshIndex"],
             ["MeshSQLite", "MeshIdentity", "MeshSetup", "MeshSchema4", "MeshAPI", "MeshClient"],
-            ["MeshTable", "MeshTableIO", "MeshProcess", "MeshX509", "MeshYAML"], basics, arguments)),
+            ["MeshTable", "MeshTableIO", "MeshProcess", "MeshX509", "MeshYAML"],
+            ["MeshContentStore", "CStatx"], basics, arguments)),
 ]
 
 let bridge = Layer(folder: "Sources/Bridge")

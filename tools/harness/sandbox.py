@@ -80,6 +80,7 @@ class Sandbox:
         self.path = Path(tempfile.mkdtemp(prefix="holdfast-", dir="/var/tmp"))
         self.env = {name: value for name, value in os.environ.items() if not name.startswith("MESH_")}
         self.env |= {"XDG_CONFIG_HOME": str(self.path / "config"), "TMPDIR": str(self.path)}
+        self.env["XDG_CACHE_HOME"] = str(self.path / "cache")
         self._processes: list[subprocess.Popen[bytes]] = []
 
     def __enter__(self) -> Self:

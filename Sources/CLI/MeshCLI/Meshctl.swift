@@ -95,6 +95,7 @@ struct Meshctl: AsyncParsableCommand {
         // Exit silently when the reader of a pipe, such as `head`, closes it.
         signal(SIGPIPE, SIG_DFL)
         MemoryDumps.disable()
+        Allocator.configure()
         Glibc.exit(PartialResponses.exitCode(replacing: await runCommand()))
     }
 

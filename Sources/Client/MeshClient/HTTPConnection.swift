@@ -33,12 +33,14 @@ struct APICall: Sendable {
     var upload: FileUpload?
     /// Whether the caller knows of an attempt that may have reached a server.
     var isRetry: Bool = false
+    /// Whether the route is idempotent without a key, although its method is not.
+    var isRepeatable: Bool = false
 
     var idempotencyKey: String? { headers.first { $0.name == "Idempotency-Key" }?.value }
 
     /// Whether sending it twice has the same effect as sending it once.
     var isIdempotent: Bool {
-        method == "GET" || idempotencyKey != nil
+        method == "GET" || isRepeatable || idempotencyKey != nil
     }
 }
 

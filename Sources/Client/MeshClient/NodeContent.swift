@@ -50,7 +50,9 @@ extension NodeClient {
     {
         let list = indexes.map { "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: ".")
         let path = "/v1/content/chunks/\(manifest)?places=\(list)"
-        _ = try await connection.perform(octets(path, bytes))
+        var call: APICall = octets(path, bytes)
+        call.isRepeatable = true
+        _ = try await connection.perform(call)
     }
 
     /// Downloads the concatenated chunks at these indexes of the manifest.

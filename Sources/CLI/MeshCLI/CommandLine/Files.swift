@@ -32,7 +32,25 @@ final class OpenFile {
         guard fchmod(descriptor, mode) == 0 else { throw Failure.system("set the mode of", path) }
     }
 
+    /// Opens a file that must not be a symbolic link.
+    convenience init(reading path: String) throws {
+        try self.init(open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), name: path, verb: "read")
+    }
+
     deinit { close(descriptor) }
+
+    /// Returns the number of bytes read, which fill the buffer unless the file ends.
+    func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws -> Int {
+        var filled: Int = 0
+        while filled < buffer.count {
+            let start: UnsafeMutableRawPointer? = buffer.baseAddress?.advanced(by: filled)
+            let more = pread(
+                descriptor, start, buffer.count - filled, off_t(offset) + off_t(filled))
+            if more == 0 { break }
+            if more > 0 { filled += more } else { try retry("read", when: POLLIN) }
+        }
+        return filled
+    }
 
     /// Returns fewer bytes than asked for only at the end of the file.
     func read(_ count: Int = chunkByteCount) throws -> [UInt8] {

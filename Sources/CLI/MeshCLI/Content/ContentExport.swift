@@ -60,13 +60,11 @@ struct ContentExport: AsyncParsableCommand {
         head.long(manifest)
         try file.write(head.bytes)
         let bar = ProgressBar("writing", of: release.bytes)
-        var written: UInt64 = 0
         for start in stride(from: 0, to: layout.chunks.count, by: ReleaseArchive.chunksPerRequest) {
             let range = start..<min(start + ReleaseArchive.chunksPerRequest, layout.chunks.count)
             let bytes = try await client.chunks(release.manifest, range)
             try file.write(bytes)
-            written += UInt64(bytes.count)
-            bar.show(written)
+            bar.advance(by: bytes.count)
         }
         try file.synchronize()
         bar.end()

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import FoundationEssentials
-import Glibc
 import MeshAPI
 import MeshContent
+import MeshCore
 
 /// A directory that is being published, with its files split into content-defined chunks.
 struct ContentFolder {
@@ -13,22 +12,19 @@ struct ContentFolder {
     /// The state of the directory before it was read.
     let snapshot: FolderSnapshot
     private let fallback: String?
+    private let cache: ChunkCache
 
-    /// Reads and hashes the regular files. Of their modes, only the executable bit is kept.
-    ///
-    /// - Parameter progress: called with the bytes read so far.
-    init(_ root: String, channel: String, options: FolderOptions, progress: (UInt64) -> Void) throws
-    {
+    /// Hashes the regular files that have changed. Of their modes, only the executable bit is kept.
+    init(_ root: String, channel: String, options: FolderOptions) throws {
         self.root = root
-        var files: [Manifest.File] = []
-        var read: UInt64 = 0
         snapshot = try FolderSnapshot(root, options)
-        for path in snapshot.paths {
-            if let fault = ContentPath.violation(Array(path.utf8)) {
-                throw Failure("cannot publish '\(path)': \(fault); rename or remove it")
+        for file in snapshot.files {
+            if let fault = ContentPath.violation(Array(file.path.utf8)) {
+                throw Failure("cannot publish '\(file.path)': \(fault); rename or remove it")
             }
-            files.append(try Self.chunkFile(root, path, read: &read, progress: progress))
         }
+        cache = ChunkCache(of: root)
+        var files: [Manifest.File] = try FolderReader.read(snapshot.files, in: root, cache: cache)
         fallback = try options.fallback.map { try Self.addFallback($0, to: &files, in: root) }
         guard files.count <= ContentSpecification.filesMax else {
             throw Failure(
@@ -61,54 +57,46 @@ struct ContentFolder {
         return page.path
     }
 
-    private static func chunkFile(
-        _ root: String, _ path: String, read: inout UInt64, progress: (UInt64) -> Void
-    ) throws -> Manifest.File {
-        let fullPath = "\(root)/\(path)"
-        let file = try OpenFile(
-            open(fullPath, O_RDONLY | O_NOFOLLOW | O_CLOEXEC), name: fullPath, verb: "read")
-        var status = stat()
-        fstat(file.descriptor, &status)
-        var chunks: [Manifest.Chunk] = []
-        var buffer: [UInt8] = []
-        var isAtEnd = false
-        var start = 0
-        while true {
-            if !isAtEnd, buffer.count - start < ContentSpecification.chunkBytesMax {
-                buffer.removeFirst(start)
-                start = 0
-                let more: [UInt8] = try file.read(4 << 20)
-                buffer += more
-                isAtEnd = more.isEmpty
+    /// Reads chunks again for an upload, without hashing them, because the server does.
+    func bytes(of indices: [Int]) throws -> [UInt8] {
+        let total: Int = indices.reduce(0) { $0 + Int(layout.chunks[$1].byteCount) }
+        return try [UInt8](unsafeUninitializedCapacity: total) { space, filled in
+            var file: OpenFile?
+            for index in indices {
+                let (path, offset) = location(of: index)
+                if file?.name != path { file = try OpenFile(reading: path) }
+                let size = Int(layout.chunks[index].byteCount)
+                let part = UnsafeMutableRawBufferPointer(
+                    start: space.baseAddress?.advanced(by: filled), count: size)
+                guard try file?.read(into: part, at: offset) == size else {
+                    throw mismatch(in: path)
+                }
+                filled += size
             }
-            guard start < buffer.count else { break }
-            let length = buffer.withUnsafeBytes {
-                Chunker.firstChunkLength(UnsafeRawBufferPointer(rebasing: $0[start...]))
-            }
-            let id = Manifest.id(of: Array(buffer[start..<(start + length)]))
-            chunks.append(Manifest.Chunk(id: id, byteCount: UInt32(length)))
-            start += length
-            read += UInt64(length)
-            progress(read)
         }
-        return Manifest.File(path: path, isExecutable: status.st_mode & 0o100 != 0, chunks: chunks)
     }
 
-    /// Reads a chunk again and checks its hash, in case the file has changed since it was hashed.
-    func chunk(_ index: Int) throws -> [UInt8] {
-        let chunk = layout.chunks[index]
-        guard let position = layout.positions[index].first else { return [] }
-        let name = manifest.files[position.file].path
-        let path = "\(root)/\(name == FallbackPage.path ? fallback ?? name : name)"
-        let handle = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
-        defer { if handle >= 0 { close(handle) } }
-        let size = Int(chunk.byteCount)
-        let bytes = [UInt8](unsafeUninitializedCapacity: size) { space, count in
-            count = max(0, pread(handle, space.baseAddress, size, off_t(position.offset)))
+    /// Fails if the server has refused these chunks because a file no longer has them.
+    func verify(_ bytes: [UInt8], as indices: [Int]) throws {
+        var rest: ArraySlice<UInt8> = bytes[...]
+        for index in indices {
+            let chunk = Array(rest.prefix(Int(layout.chunks[index].byteCount)))
+            rest = rest.dropFirst(chunk.count)
+            guard Manifest.id(of: chunk) == layout.chunks[index].id else {
+                throw mismatch(in: location(of: index).path)
+            }
         }
-        guard Manifest.id(of: bytes) == chunk.id else {
-            throw Failure("\(path) changed during the upload; publish again")
-        }
-        return bytes
+    }
+
+    private func location(of index: Int) -> (path: String, offset: UInt64) {
+        let position: Layout.Position = layout.positions[index][0]
+        let name: String = manifest.files[position.file].path
+        return ("\(root)/\(name == FallbackPage.path ? fallback ?? name : name)", position.offset)
+    }
+
+    /// Removes the cache, which may have missed the change, and returns the error to report.
+    private func mismatch(in path: String) -> Failure {
+        cache.remove()
+        return Failure("\(path) changed after it was hashed; nothing was published; publish again")
     }
 }

@@ -2,25 +2,25 @@
 
 import FoundationEssentials
 import Glibc
+import MeshContentStore
 internal import MeshIdentity
 
-/// The files of a directory with their sizes and times, to detect changes while it is published.
+/// The files of a directory with their stamps, to detect changes while it is published.
 struct FolderSnapshot {
-    private struct FileState: Equatable {
+    struct File {
         let path: String
-        let size: Int
-        let identity: [Int]
+        let stamp: FileStamp
+        let size: UInt64
+        let isExecutable: Bool
         /// The change time, which also moves when a copy preserves the modification time.
         let changed: Double
 
-        init(path: String, _ status: stat) {
+        fileprivate init(path: String, _ status: stat) {
             self.path = path
-            size = Int(status.st_size)
-            let (write, change) = (status.st_mtim, status.st_ctim)
-            identity = [
-                Int(truncatingIfNeeded: status.st_ino), write.tv_sec, write.tv_nsec, change.tv_nsec,
-            ]
-            changed = Double(change.tv_sec) + Double(change.tv_nsec) / 1e9
+            stamp = FileStamp(status)
+            size = UInt64(clamping: status.st_size)
+            isExecutable = status.st_mode & S_IXUSR != 0
+            changed = Double(status.st_ctim.tv_sec) + Double(status.st_ctim.tv_nsec) / 1e9
         }
 
         /// How long the file must have been left alone. Copies of large files pause for longer.
@@ -29,11 +29,9 @@ struct FolderSnapshot {
 
     private let root: String
     private let options: FolderOptions
-    /// Keyed by the bytes of the path, because strings equate different Unicode forms.
-    private var files: [[UInt8]: FileState] = [:]
+    /// The files in the order of their paths' bytes.
+    private(set) var files: [File] = []
     private(set) var excluded: [String] = []
-
-    var paths: [String] { files.values.map(\.path).sorted() }
 
     /// Lists regular files only. Symbolic links are refused or left out.
     init(_ root: String, _ options: FolderOptions) throws {
@@ -63,7 +61,7 @@ struct FolderSnapshot {
                 }
                 switch status.st_mode & S_IFMT {
                 case S_IFDIR: folders.append(path)
-                case S_IFREG: files[Array(path.utf8)] = FileState(path: path, status)
+                case S_IFREG: files.append(File(path: path, status))
                 case S_IFLNK where options.skipLinks: break
                 case S_IFLNK:
                     throw Failure(
@@ -74,13 +72,14 @@ struct FolderSnapshot {
                 }
             }
         }
+        files.sort { $0.path.utf8.lexicographicallyPrecedes($1.path.utf8) }
     }
 
     /// Waits until the newest file has been left alone for a moment, so that `check` catches a
     /// writer that it cannot see, such as one on another machine.
     func waitUntilQuiet() async throws {
         let now = Date().timeIntervalSince1970
-        let waits = files.values.map { $0.quietSeconds - abs(now - $0.changed) }
+        let waits = files.map { $0.quietSeconds - abs(now - $0.changed) }
         if let wait = waits.max(), wait > 0 { try await Task.sleep(for: .seconds(wait)) }
     }
 
@@ -88,12 +87,7 @@ struct FolderSnapshot {
     /// stalled copy. It sees only the processes that this user may inspect.
     func check() throws {
         let writer = openForWriting()
-        let current = try FolderSnapshot(root, options).files
-        var changes = files.compactMap { key, state -> String? in
-            guard current[key] != state else { return nil }
-            return "'\(state.path)' \(current[key] == nil ? "vanished" : "changed")"
-        }
-        changes += current.filter { files[$0.key] == nil }.map { "'\($0.value.path)' appeared" }
+        let changes: [String] = changes(to: try FolderSnapshot(root, options).files)
         let advice = "nothing was published; publish again when \(root) is complete"
         if let first = changes.min() {
             let more = changes.count > 1 ? " (and \(changes.count - 1) more)" : ""
@@ -102,6 +96,23 @@ struct FolderSnapshot {
         if let (path, process) = writer {
             throw Failure("'\(path)' is still being written by process \(process); \(advice)")
         }
+    }
+
+    private func changes(to current: [File]) -> [String] {
+        var changes: [String] = []
+        var rest: ArraySlice<File> = current[...]
+        // Paths are compared as bytes, because strings equate different Unicode forms.
+        for file in files {
+            while let new = rest.first, new.path.utf8.lexicographicallyPrecedes(file.path.utf8) {
+                changes.append("'\(rest.removeFirst().path)' appeared")
+            }
+            if rest.first?.path.utf8.elementsEqual(file.path.utf8) != true {
+                changes.append("'\(file.path)' vanished")
+            } else if rest.removeFirst().stamp != file.stamp {
+                changes.append("'\(file.path)' changed")
+            }
+        }
+        return changes + rest.map { "'\($0.path)' appeared" }
     }
 
     /// Searches `/proc` for a process that has one of the files open for writing.
@@ -121,8 +132,10 @@ struct FolderSnapshot {
                 var status = stat()
                 // The mode of the link is the mode in which the file was opened.
                 guard count > prefix.count, target.starts(with: prefix),
-                    let file = files[Array(target[prefix.count..<count])],
-                    lstat(link, &status) == 0, status.st_mode & S_IWUSR != 0
+                    lstat(link, &status) == 0, status.st_mode & S_IWUSR != 0,
+                    let file = files.first(where: {
+                        $0.path.utf8.elementsEqual(target[prefix.count..<count])
+                    })
                 else { continue }
                 return (file.path, process)
             }

@@ -8,6 +8,13 @@ import MeshTrust
 
 /// The steps that publishing commands share: fetching, verifying and uploading releases.
 enum Publication {
+    /// Larger requests would cost both ends a page fault for every page; see `Allocator`.
+    private static let batchBytesMax: Int = 1 << 20
+    /// This bounds the list of indexes in the URL, and the files that one request writes.
+    private static let batchChunksMax: Int = 256
+    /// The server stores one batch while it receives the next.
+    private static let batchesInFlight: Int = 2
+
     static func latest(
         _ client: NodeClient, _ channel: String, root: RootDocument
     ) async throws -> SignedRelease? {
@@ -90,25 +97,49 @@ enum Publication {
     ) async throws {
         let missing = try await begin(client, signed: signed.encoded, manifest: manifest)
         let indices = try chunkIndices(missing, of: source.layout.chunks.count)
-        let totalBytes = indices.reduce(0) { $0 + UInt64(source.layout.chunks[$1].byteCount) }
-        let bar = ProgressBar("sending", of: totalBytes)
-        var sent: UInt64 = 0
-        var rest = indices[...]
-        while !rest.isEmpty {
-            var batch: [Int] = []
-            var bytes: [UInt8] = []
-            while let index = rest.first, bytes.count < 4 << 20 {
-                bytes += try source.chunk(index)
-                batch.append(index)
-                rest = rest.dropFirst()
-            }
-            try await client.sendChunks("\(signed.release.manifest)", ranges(batch), bytes: bytes)
-            sent += UInt64(bytes.count)
-            bar.show(sent)
-        }
-        bar.end()
+        try await upload(indices, of: source, as: "\(signed.release.manifest)", to: client)
         try source.snapshot.check()
         _ = try await client.commitPublication(signed.encoded)
+    }
+
+    private static func upload(
+        _ indices: [Int], of source: ContentFolder, as manifest: String, to client: NodeClient
+    ) async throws {
+        let chunks: [Manifest.Chunk] = source.layout.chunks
+        let bar = ProgressBar(
+            "sending", of: indices.reduce(0) { $0 + UInt64(chunks[$1].byteCount) })
+        defer { bar.end() }
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for (number, batch) in batches(indices, of: chunks).enumerated() {
+                let bytes: [UInt8] = try source.bytes(of: batch)
+                if number >= batchesInFlight { try await group.next() }
+                group.addTask {
+                    do {
+                        try await client.sendChunks(manifest, ranges(batch), bytes: bytes)
+                    } catch let problem as Problem {
+                        try source.verify(bytes, as: batch)
+                        throw problem
+                    }
+                    bar.advance(by: bytes.count)
+                }
+            }
+            for try await _ in group {}
+        }
+    }
+
+    private static func batches(_ indices: [Int], of chunks: [Manifest.Chunk]) -> [[Int]] {
+        var batches: [[Int]] = []
+        var room: Int = 0
+        for index in indices {
+            let size = Int(chunks[index].byteCount)
+            if size > room || batches.last?.count == batchChunksMax {
+                batches.append([])
+                room = batchBytesMax
+            }
+            batches[batches.count - 1].append(index)
+            room -= size
+        }
+        return batches
     }
 
     static func chunkIndices(_ missing: [[Int]], of count: Int) throws -> [Int] {

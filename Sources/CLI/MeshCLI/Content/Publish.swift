@@ -22,7 +22,9 @@ struct Publish: KeyedCommand {
 
             With --stage, sites get the release in turn. A stage opens when the previous one has \
             been healthy for the --hold time, and a failed probe halts the rollout. Sites that are \
-            in no stage come last.
+            in no stage come last. A percentage is rounded up to whole sites outside the centre, \
+            and the stages are listed on standard error. A stage without servers only waits for the \
+            --hold time, so at a terminal you must confirm an unknown site or group.
 
             A new release cancels those that are scheduled for the same or a later time. At a \
             terminal you must choose --keep-scheduled or --cancel-scheduled; a script gets a warning.
@@ -80,11 +82,7 @@ struct Publish: KeyedCommand {
         let keyDirectory = try keys.folder(for: connection)
         let root = try keyDirectory.root()
         let latest = try await Publication.latest(client, channel, root: root)
-        let bar = ProgressBar("reading")
-        let source = try ContentFolder(folder, channel: channel, options: files) {
-            bar.show($0)
-        }
-        bar.end()
+        let source = try ContentFolder(folder, channel: channel, options: files)
         try await source.snapshot.waitUntilQuiet()
         try source.snapshot.check()
         try confirmIfEmpty(source.manifest)
@@ -94,6 +92,8 @@ struct Publish: KeyedCommand {
         let audience = try Publication.audience(to)
         let schedule = ChannelSchedule(channel, in: try await client.acceptingPartial.content())
         let displaced: [ReleaseView] = schedule.displaced(byTime: activateAt, for: audience)
+        let rollout = await StageResolution(
+            try stages(), channel: channel, audience: audience, at: client)
         if let view = schedule.release(atTime: activateAt, for: audience),
             !view.isHalted, view.manifest == "\(manifest)",
             !scheduled.cancelScheduled || displaced.allSatisfy({ $0.release == view.release })
@@ -101,6 +101,7 @@ struct Publish: KeyedCommand {
             let current: SignedRelease = try await Publication.signedRelease(
                 view.release, of: channel, client, root: root)
             if try repeats(current.release, manifest: manifest),
+                rollout.matches(current.release.stages, view),
                 try current.delegation.epoch == self.delegation(keyDirectory, latest).epoch
             {
                 keyDirectory.unlock()
@@ -110,6 +111,7 @@ struct Publish: KeyedCommand {
         let plan = try scheduled.plan(for: displaced) {
             $0.time == activateAt || ($0.audience == "\(audience)" && $0.manifest == "\(manifest)")
         }
+        try rollout.confirm(isDryRun: dryRun)
         let delegation = try delegation(keyDirectory, latest)
         let number = try keyDirectory.nextRelease(
             of: channel, delegation, after: latest?.release.number, persists: !dryRun)
@@ -117,7 +119,7 @@ struct Publish: KeyedCommand {
             channel: channel, number: number, audience: audience, manifest: manifest,
             manifestBytes: UInt32(bytes.count), totalBytes: source.manifest.byteCount,
             files: UInt32(source.manifest.files.count), created: SigningClock.now,
-            message: message, activateAt: activateAt, stages: try stages(), holdSeconds: hold)
+            message: message, activateAt: activateAt, stages: rollout.stages, holdSeconds: hold)
         if dryRun {
             try await printDryRun(client, source, latest: latest, release: release)
             for note in plan.notes { Console.report("dry run: \(note)") }
@@ -137,7 +139,7 @@ struct Publish: KeyedCommand {
 
     private func repeats(_ release: Release, manifest: Digest) throws -> Bool {
         try release.manifest == manifest && release.audience == Publication.audience(to)
-            && release.activateAt == activateAt && release.stages == stages()
+            && release.activateAt == activateAt
             && (release.stages.isEmpty || release.holdSeconds == hold)
             && (message.isEmpty || release.message == message)
     }
@@ -179,8 +181,13 @@ struct Publish: KeyedCommand {
         func hasFallback(_ manifest: Manifest) -> Bool {
             manifest.files.contains { $0.path == FallbackPage.path }
         }
+        // Searching for the name spares most publications the cost of decoding a manifest.
+        let name = Array(FallbackPage.path.utf8)
         guard !hasFallback(source.manifest), let release = latest?.release,
             let previous = try await client.manifest("\(release.manifest)"),
+            previous.indices.contains(where: {
+                previous[$0] == name[0] && previous[$0...].starts(with: name)
+            }),
             hasFallback(try Manifest(decoding: previous))
         else { return }
         Console.report(
