@@ -16,6 +16,8 @@ package enum LinkSpecification {
     package static let largeRootVersion: UInt8 = 4
     /// The first version whose links between sites back off while idle, and carry report deltas.
     package static let idleVersion: UInt8 = 5
+    /// From this version, a multiplexer's acknowledgement says when the data arrived.
+    static let arrivalTimeVersion: UInt8 = 6
     /// The first version that has barriers.
     package static let barriersVersion: UInt8 = 6
     /// The preamble has the magic, the version range, the mesh secret's epoch and feature flags.

@@ -88,38 +88,15 @@ extension [Effect] {
         #expect(fileTurns == [32])
     }
 
-    @Test func `alternates with a content download that fills the send window`() throws {
+    @Test func `alternates with a content download`() throws {
         var queue = SendQueue()
         queue.add([CompressionFormat.contentTag])
         queue.add(LinkMessage.commits(try chunk(1).encoded).encoded, isChunk: true)
         let turns: [TrafficClass?] = (0..<4).map { _ in
-            queue.selectNext(hasRoomForChunk: false) { _, _ in true }?.kind
+            queue.selectNext { _, _ in true }?.kind
         }
         let expected: [TrafficClass?] = [.content, .records(scope), .content, .records(scope)]
         #expect(turns == expected)
-    }
-
-    @Test func `starts with two fragments on a new link`() throws {
-        var multiplexer = Multiplexer(salt: Salt([1]), codec: nil)
-        multiplexer.send(LinkMessage.commits(try chunk(1).encoded).encoded, isChunk: true)
-        var fragments: Int = 0
-        while multiplexer.next(now: harness.now) != nil { fragments += 1 }
-        #expect(fragments == 2)
-    }
-
-    @Test func `stays in small fragments when the send window has grown`() throws {
-        var multiplexer = Multiplexer(salt: Salt([1]), codec: nil)
-        let message = LinkMessage.commits(try chunk(1).encoded).encoded
-        for _ in 0..<40 { multiplexer.send(message, isChunk: true) }
-        var (now, total, largest) = (harness.now, 0, 0)
-        while let fragment = multiplexer.next(now: now) {
-            total += fragment.count
-            largest = max(largest, fragment.count)
-            now = now.advanced(by: .microseconds(fragment.count))
-            _ = try multiplexer.receive(MultiplexMessage.received(total).encoded, now: now)
-        }
-        #expect(total > 40 * message.count)
-        #expect(largest < 8 << 10)
     }
 
     @Test mutating func `misses no commit that is written during its last read`() throws {

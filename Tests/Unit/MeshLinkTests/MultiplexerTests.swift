@@ -147,7 +147,7 @@ private final class SimulatedPath {
             ([[69, 0, 0, 1, 9, 9]], .badPacking),
             ([[69, 0, 0, 2, 1, 0]], .unexpected("a reference to an unknown block")),
             ([[69, 0, 1, 0, 5]], .unexpected("a fragmented control message")),
-            ([[71, 1]], .unexpected("an acknowledgement")),
+            ([[71, 1, 0]], .unexpected("an acknowledgement")),
             // These exceed the limits of 1 MiB for a message and 2,048 announced blocks.
             ([large, large], .badLength(1_200_000)),
             (Array(repeating: hashes, count: 21), .badLength(2100)),

@@ -29,7 +29,8 @@ private struct Player {
         case "plain:", "compressed:":
             let remainder = multiplexer?.blocksToRetain ?? []
             multiplexer = Multiplexer(
-                salt: Salt(try bytes(fields)), codec: step == "plain:" ? nil : Zstd())
+                salt: Salt(try bytes(fields)), codec: step == "plain:" ? nil : Zstd(),
+                wireVersion: 2)
             multiplexer?.resume(from: remainder)
         case "send:":
             let message = try bytes(fields)

@@ -6,8 +6,9 @@ internal import MeshCore
 enum MultiplexMessage {
     /// The next part of the message being assembled in a slot.
     case fragment(slot: UInt8, isLast: Bool, Payload)
-    /// The total of record, content and fragment bytes received on this link.
-    case received(Int)
+    /// The total of record, content and fragment bytes received on this link, and when they had
+    /// arrived. The time has an arbitrary origin, and is nil on a link of an earlier version.
+    case received(Int, time: Duration?)
     /// Hashes of the blocks (pieces) that this end kept from interrupted messages. The peer can
     /// then send a block's number, in order of announcement, instead of its bytes.
     case retained([UInt64])
@@ -50,9 +51,10 @@ enum MultiplexMessage {
                 writer.count(numbers.count)
                 for number in numbers { writer.count(number) }
             }
-        case .received(let total):
+        case .received(let total, let time):
             writer.u8(Tag.received.rawValue)
             writer.count(total)
+            if let time { writer.count(Int(max(time.nanoseconds, 0) / 1_000_000)) }
         case .retained(let hashes):
             writer.u8(Tag.retained.rawValue)
             writer.count(hashes.count)
@@ -62,7 +64,7 @@ enum MultiplexMessage {
     }
 
     /// Returns nil for a message of any other type.
-    static func decode(_ bytes: [UInt8]) throws(WireError) -> MultiplexMessage? {
+    static func decode(_ bytes: [UInt8], hasTime: Bool) throws(WireError) -> MultiplexMessage? {
         var reader = WireReader(bytes)
         guard !bytes.isEmpty, let tag = Tag(rawValue: try reader.u8()) else { return nil }
         let message: MultiplexMessage
@@ -71,7 +73,10 @@ enum MultiplexMessage {
             let (slot, last) = (try reader.u8(), try reader.u8())
             guard slot < slots, last <= 1 else { throw .invalid("fragment header") }
             message = .fragment(slot: slot, isLast: last == 1, try payload(&reader))
-        case .received: message = .received(try reader.count("bytes received", limit: .max))
+        case .received:
+            let total: Int = try reader.count("bytes received", limit: .max)
+            let time: Int? = hasTime ? try reader.count("arrival time", limit: 1 << 42) : nil
+            message = .received(total, time: time.map { .milliseconds($0) })
         case .retained:
             var hashes: [UInt64] = []
             for _ in 0..<(try reader.count("blocks", limit: blocksMax)) {

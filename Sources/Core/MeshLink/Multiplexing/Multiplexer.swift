@@ -8,8 +8,7 @@ internal import MeshTrust
 /// so that a bulk transfer cannot hold up urgent messages.
 ///
 /// Large messages are cut into fragments, which are interleaved. `SendWindow` limits the bulk bytes
-/// in flight at three levels: a limit of their own for the chunks of files, the window itself, and
-/// a small reserve beyond the window for scopes with just one small message.
+/// in flight, with a small reserve for scopes that have just one small message.
 ///
 /// It sits between the application and `LinkMachine`: the caller encrypts what `next` returns, and
 /// passes each decrypted message to `receive`. The article `LinkProtocol` is the specification.
@@ -22,6 +21,9 @@ package struct Multiplexer {
     /// Both are nil if the link's wire version has no deltas.
     private var sentReports: ReportDeltas?
     private var receivedReports: ReportDeltas?
+    private let hasArrivalTimes: Bool
+    /// The origin of the arrival times that this end sends.
+    private var firstArrival: Instant?
     private var bytesReceived = 0
     private var bytesAckedToPeer = 0
 
@@ -32,6 +34,7 @@ package struct Multiplexer {
         self.salt = salt
         fragmenter = Fragmenter(codec: codec, salt: salt)
         reassembler = Reassembler(codec: codec)
+        hasArrivalTimes = wireVersion >= LinkSpecification.arrivalTimeVersion
         if wireVersion >= LinkSpecification.idleVersion {
             sentReports = ReportDeltas()
             receivedReports = ReportDeltas()
@@ -67,7 +70,10 @@ package struct Multiplexer {
     package mutating func next(isSocketFull: Bool = false, now: Instant) -> [UInt8]? {
         if bytesReceived - bytesAckedToPeer >= MultiplexMessage.acknowledgeAfter {
             bytesAckedToPeer = bytesReceived
-            return MultiplexMessage.received(bytesReceived).encoded
+            let origin: Instant = firstArrival ?? now
+            firstArrival = origin
+            let time: Duration? = hasArrivalTimes ? now.since(origin) : nil
+            return MultiplexMessage.received(bytesReceived, time: time).encoded
         }
         if let message = queue.takeControl() { return sentReports?.encode(message) ?? message }
         window.restartIfIdle(now: now)
@@ -80,21 +86,16 @@ package struct Multiplexer {
     }
 
     private mutating func nextBulk(isFull: Bool) -> [UInt8]? {
-        var quantum: Int = window.quantum
+        let quantum: Int = window.quantum
         // When the link is full, only a scope with a single small message may still send.
         let quietScopes = isFull ? queue.quietScopes : []
         if isFull, quietScopes.isEmpty { return nil }
-        let selected = queue.selectNext(hasRoomForChunk: window.hasRoomForChunk) {
-            [fragmenter] trafficClass, message in
+        let selected = queue.selectNext { [fragmenter] trafficClass, message in
             if isFull { return message.count <= quantum && quietScopes.contains(trafficClass) }
             return message.count <= quantum || fragmenter.hasStarted(trafficClass)
                 || fragmenter.hasFreeSlot
         }
         guard let (trafficClass, message) = selected else { return nil }
-        let canFragment: Bool = fragmenter.hasStarted(trafficClass) || fragmenter.hasFreeSlot
-        if canFragment, window.hasRoomForChunk, queue.startsWithChunk(trafficClass) {
-            quantum = window.chunkQuantum
-        }
         if message.count <= quantum, !fragmenter.hasStarted(trafficClass) {
             return queue.removeFirst(of: trafficClass)
         }
@@ -106,7 +107,9 @@ package struct Multiplexer {
     /// Takes a decrypted message, and returns the application message that it completes, if any.
     package mutating func receive(_ bytes: [UInt8], now: Instant) throws(LinkError) -> [UInt8]? {
         let message: MultiplexMessage?
-        do throws(WireError) { message = try MultiplexMessage.decode(bytes) } catch {
+        do throws(WireError) {
+            message = try MultiplexMessage.decode(bytes, hasTime: hasArrivalTimes)
+        } catch {
             throw .badMessage(error)
         }
         switch message {
@@ -119,8 +122,9 @@ package struct Multiplexer {
             bytesReceived += bytes.count
             try reassembler.add(payload, to: Int(slot))
             if isLast { return try reassembler.finish(Int(slot)) }
-        case .received(let total):
-            guard window.acknowledge(total, now: now) else {
+        case .received(let total, let time):
+            let arrival: Instant = time.map(Instant(nanoseconds: 0).advanced(by:)) ?? now
+            guard window.acknowledge(total, at: arrival, now: now) else {
                 throw .unexpected("an acknowledgement")
             }
         case .retained(let hashes): try fragmenter.peerRetains(hashes)

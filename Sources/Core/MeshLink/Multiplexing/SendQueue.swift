@@ -15,7 +15,7 @@ struct SendQueue {
         var rank: Int = 0
     }
 
-    /// A file chunk is overtaken at most this often in a row, as anti-entropy waits behind it.
+    /// Rank 2 is overtaken at most this often in a row, so that a backlog cannot starve it.
     private static let overtakesMax: Int = 32
 
     private var queues: [TrafficClass: ArraySlice<Entry>] = [:]
@@ -50,17 +50,12 @@ struct SendQueue {
     }
 
     /// Picks the first eligible class and moves it to the back. Its message stays queued.
-    mutating func selectNext(
-        hasRoomForChunk: Bool = true, where isEligible: (TrafficClass, [UInt8]) -> Bool
-    ) -> (kind: TrafficClass, message: [UInt8])? {
-        let hasChunks: Bool = roundRobin[2].contains { $0 != .content }
-        let isChunkDue: Bool = hasChunks && overtakes >= Self.overtakesMax
-        let ranks: [Int] = isChunkDue ? [0, 2, 1] : [0, 1, 2]
-        // Content fills the whole send window, so a chunk would never find room beside it.
-        let admitsChunk: Bool = hasRoomForChunk || isChunkDue || queues[.content] != nil
+    mutating func selectNext(where isEligible: (TrafficClass, [UInt8]) -> Bool)
+        -> (kind: TrafficClass, message: [UInt8])?
+    {
+        let ranks: [Int] = overtakes >= Self.overtakesMax ? [0, 2, 1] : [0, 1, 2]
         for rank in ranks {
             for (index, trafficClass) in roundRobin[rank].enumerated() {
-                if rank == 2, trafficClass != .content, !admitsChunk { continue }
                 guard let message = queues[trafficClass]?.first?.bytes,
                     isEligible(trafficClass, message)
                 else {
@@ -68,15 +63,11 @@ struct SendQueue {
                 }
                 roundRobin[rank].remove(at: index)
                 roundRobin[rank].append(trafficClass)
-                overtakes = hasChunks && (rank < 2 || trafficClass == .content) ? overtakes + 1 : 0
+                overtakes = rank < 2 && !roundRobin[2].isEmpty ? overtakes + 1 : 0
                 return (trafficClass, message)
             }
         }
         return nil
-    }
-
-    func startsWithChunk(_ trafficClass: TrafficClass) -> Bool {
-        trafficClass != .content && queues[trafficClass]?.first?.rank == TrafficClass.content.rank
     }
 
     /// The scopes with only one queued message, which may be sent on a full link if it is small.

@@ -2,80 +2,122 @@
 
 internal import MeshCore
 
-/// Limits unacknowledged bulk data to what the path delivers in three round trips and a second.
+/// Limits unacknowledged bulk data, so that it fills a line but hardly delays the line's other uses.
 ///
-/// That keeps TCP busy through a retransmission, and bounds the queue in a modem or proxy that an
-/// urgent message cannot overtake.
+/// Once a round trip, the window is set to what the measured rate needs for the queue that
+/// `QueueDelay` allows. Now and then it drains, to find out how much of the queue is its own.
 struct SendWindow {
-    private static let initial = 32 << 10
-    private static let sizeMin = 8 << 10
-    private static let sizeMax = 8 << 20
+    private static let initial: Int = 32 << 10
+    /// The receiver may leave half of this unacknowledged.
+    private static let sizeMin: Int = 2 * MultiplexMessage.acknowledgeAfter
+    private static let sizeMax: Int = 8 << 20
+    private static let reserve: Int = 8 << 10
+    private static let periodMin: Duration = .milliseconds(100)
+    private static let drainIntervalMin: Duration = .seconds(10)
 
-    /// A position in the sent bytes whose acknowledgement is timed, to measure the round trip.
-    private struct Probe {
-        let offset: Int
-        let at: Instant
-        /// Whether nothing was queued ahead of it. Only such a sample may raise `baseRoundTrip`.
-        let isUnloaded: Bool
+    /// The time over which one rate and one queue are measured.
+    private struct Period {
+        let start: Instant
+        var isDrained: Bool = false
+        var bytes: Int = 0
+        var fastest: QueueDelay.Sample?
     }
 
-    private var size = Self.initial
-    private var chunks: ChunkWindow = ChunkWindow()
-    private var sent = 0
-    private(set) var acknowledged = 0
-    private var baseRoundTrip: Duration?
-    private var probe: Probe?
-    private var period = (start: Instant(nanoseconds: 0), bytes: 0)
+    private var size: Int = Self.initial
+    private var sent: Int = 0
+    private(set) var acknowledged: Int = 0
+    /// When the unacknowledged bytes were sent, by the total after them.
+    private var sendTimes: ArraySlice<(end: Int, at: Instant)> = []
+    private var delay: QueueDelay?
+    private var period: Period?
+    private var lastActive: Instant = Instant(nanoseconds: 0)
+    private var lastDrained: Instant = Instant(nanoseconds: 0)
+    /// While the window drains, the total that has to be acknowledged.
+    private var drainEnd: Int?
 
     private var inFlight: Int { sent - acknowledged }
-    private var periodLength: Duration { (baseRoundTrip ?? .zero) * 3 + .seconds(1) }
+    private var drainedRoundTrip: Duration { delay?.drainedRoundTrip ?? .zero }
 
-    var hasRoom: Bool { inFlight < size }
-    var hasRoomForChunk: Bool { inFlight < chunks.size }
+    var hasRoom: Bool { inFlight < size && drainEnd == nil }
     /// Whether a small record may still go out although the window is full.
-    var hasRoomInReserve: Bool { inFlight < size + Self.sizeMin }
+    var hasRoomInReserve: Bool { inFlight < size + Self.reserve }
     /// The number of bytes that one traffic class may send in its round-robin turn.
     var quantum: Int { min(max(size / 16, 2 << 10), 256 << 10) }
-    /// The quantum for file chunks. A full one would overshoot their window and delay records.
-    var chunkQuantum: Int { min(max(chunks.size / 16, 2 << 10), quantum) }
 
     /// Forgets the measured rate after an idle period: the path may have changed.
     mutating func restartIfIdle(now: Instant) {
         guard inFlight < MultiplexMessage.acknowledgeAfter,
-            now.since(period.start) > periodLength * 2
+            now.since(lastActive) > drainedRoundTrip * 6 + .seconds(2)
         else { return }
         size = min(size, Self.initial)
-        chunks = ChunkWindow()
-        period = (now, 0)
+        period = nil
+        lastDrained = now
     }
 
     mutating func add(_ byteCount: Int, now: Instant) {
-        let isUnloaded = inFlight < MultiplexMessage.acknowledgeAfter
         sent += byteCount
-        if probe == nil, inFlight >= MultiplexMessage.acknowledgeAfter {
-            probe = Probe(offset: sent, at: now, isUnloaded: isUnloaded)
+        if let last = sendTimes.last, now.since(last.at) < .milliseconds(1) {
+            sendTimes[sendTimes.endIndex - 1].end = sent
+        } else {
+            sendTimes.append((sent, now))
         }
     }
 
     /// Returns false if the total does not advance, or exceeds what was sent.
-    mutating func acknowledge(_ total: Int, now: Instant) -> Bool {
+    ///
+    /// - Parameter arrival: when the peer had that total, by its own clock if it has said so.
+    mutating func acknowledge(_ total: Int, at arrival: Instant, now: Instant) -> Bool {
         guard total > acknowledged, total <= sent else { return false }
-        period.bytes += total - acknowledged
-        chunks.acknowledge(total - acknowledged, baseRoundTrip: baseRoundTrip ?? .zero, now: now)
+        sendTimes = sendTimes.drop { $0.end < total }
+        let sentAt: Instant = sendTimes.first?.at ?? now
+        let sample = QueueDelay.Sample(
+            out: arrival.since(sentAt), back: now.since(arrival), roundTrip: now.since(sentAt))
+        period?.bytes += total - acknowledged
         acknowledged = total
-        if let timed = probe, timed.offset <= total {
-            let sample = now.since(timed.at)
-            baseRoundTrip = timed.isUnloaded ? sample : min(baseRoundTrip ?? sample, sample)
-            probe = nil
+        lastActive = now
+        if let end = drainEnd {
+            if total >= end { drainEnd = nil }
+            lastDrained = now
+            return true
         }
-        // The receiver may leave a small remainder unacknowledged indefinitely.
-        if inFlight < MultiplexMessage.acknowledgeAfter { probe = nil }
-        let delivered = min(period.bytes + Self.sizeMin, Self.sizeMax)
-        size = max(size, delivered)
-        if now.since(period.start) >= periodLength {
-            size = max(delivered, size * 3 / 4)
-            period = (now, 0)
-        }
+        measure(sample, now: now)
         return true
+    }
+
+    private mutating func measure(_ sample: QueueDelay.Sample, now: Instant) {
+        var current: Period = period ?? Period(start: now, isDrained: true)
+        let fastest: QueueDelay.Sample = sample.fastest(with: current.fastest ?? sample)
+        current.fastest = fastest
+        period = current
+        let length: Duration = now.since(current.start)
+        guard length >= max(fastest.roundTrip, Self.periodMin) else { return }
+        resize(after: current, with: fastest, now: now)
+        period = Period(start: now)
+        guard now.since(lastDrained) > max(Self.drainIntervalMin, drainedRoundTrip * 20) else {
+            return
+        }
+        period = nil
+        lastDrained = now
+        guard inFlight >= MultiplexMessage.acknowledgeAfter else { return }
+        drainEnd = sent - MultiplexMessage.acknowledgeAfter + 1
+    }
+
+    private mutating func resize(after period: Period, with sample: QueueDelay.Sample, now: Instant)
+    {
+        let rate: Double = Double(period.bytes) / now.since(period.start).seconds
+        var estimate: QueueDelay = delay ?? QueueDelay(sample, now: now)
+        let queue: Duration = estimate.measure(sample, isDrained: period.isDrained, now: now)
+        delay = estimate
+        let bytes: (Duration) -> Int = { Int(min(max(rate * $0.seconds, 0), Double(Self.sizeMax))) }
+        let unqueued: Duration = sample.roundTrip - queue
+        let needed: Int = bytes(unqueued + estimate.target)
+        if queue > estimate.target {
+            size = max(min(size, needed), size / 4 * 3, Self.sizeMin)
+        } else if queue < estimate.spareBelow, !period.isDrained {
+            // Three round trips keep TCP busy through a retransmission.
+            size = max(size, needed, min(size * 2, bytes(sample.roundTrip * 3)))
+        } else {
+            size = max(size, needed + MultiplexMessage.acknowledgeAfter)
+        }
     }
 }
