@@ -12,7 +12,7 @@ package struct ChannelHealth: Sendable {
     /// - `updating`: it is downloading or activating a release.
     /// - `held`: it waits for its rollout stage to open, or for its daily download hours.
     /// - `unknown`: it is unreachable or cannot write, so its last report may be out of date.
-    /// - `behind`: it should be updating, but makes no progress.
+    /// - `behind`: it should be updating, but makes no progress, or newer releases overtake it.
     /// - `failed`: the release failed there or was refused.
     package enum State: String, Sendable {
         case current, scheduled, updating, held, unknown, behind, failed
@@ -22,7 +22,7 @@ package struct ChannelHealth: Sendable {
     }
 
     package let channel: String
-    package let state: State
+    package private(set) var state: State
     /// The release that the server should serve now: the newest that is rolled out to it and past
     /// its start time.
     package let dueRelease: ReleaseNumber?
@@ -31,26 +31,31 @@ package struct ChannelHealth: Sendable {
     package let pendingRelease: ReleaseNumber?
     /// What the server last reported; nil if it never has.
     package let progress: ChannelProgress?
+    /// The first release that a newer one replaced while the server was downloading.
+    let firstMissed: ReleaseNumber?
 
     /// The result for a server that cannot learn of new releases, and so may only seem up to date.
     var markedUnknownIfSettled: ChannelHealth {
-        ChannelHealth(
-            channel: channel, state: state.isSettled ? .unknown : state, dueRelease: dueRelease,
-            pendingRelease: pendingRelease, progress: progress)
+        var marked: ChannelHealth = self
+        if state.isSettled { marked.state = .unknown }
+        return marked
     }
 
     /// The result for a server that has missed its daily download hours.
     var markedBehindIfFetching: ChannelHealth {
-        ChannelHealth(
-            channel: channel, state: progress?.phase == .fetching ? .behind : state,
-            dueRelease: dueRelease, pendingRelease: pendingRelease, progress: progress)
+        var marked: ChannelHealth = self
+        if progress?.phase == .fetching { marked.state = .behind }
+        return marked
     }
 
     package func issue(of server: String) -> HealthIssue? {
         guard state == .behind || state == .failed else { return nil }
         let release = state == .failed ? progress?.target : pendingRelease ?? progress?.target
         let awaitsStage: Bool = progress?.phase == .held && pendingRelease == nil
-        let reason: String = awaitsStage ? "its stage has not opened" : progress?.reason ?? ""
+        var reason: String = awaitsStage ? "its stage has not opened" : progress?.reason ?? ""
+        if reason.isEmpty, let firstMissed {
+            reason = "since \(firstMissed), each release was replaced before its download finished"
+        }
         return HealthIssue(
             state == .failed ? .contentFailed : .contentBehind, server,
             with: [

@@ -14,6 +14,8 @@ package struct ContentWatch: Sendable {
         /// Oldest first, each with the indexes of the rollout stages that have opened.
         let releases: [(release: Release, openStages: Set<Int>)]
         let statuses: [NodeID: ChannelProgress]
+        /// The release from which each server has been downloading without activating any.
+        fileprivate var firstAttempts: [NodeID: ReleaseNumber] = [:]
 
         package init(
             _ name: String, releases: [(release: Release, openStages: Set<Int>)],
@@ -48,16 +50,18 @@ package struct ContentWatch: Sendable {
     package mutating func observe(_ current: [Channel], localTime: String, now: Instant) {
         let before = self
         (channels, self.localTime, openedAt, progressedAt) = (current, localTime, [:], [:])
-        for channel in current {
+        for (index, channel) in current.enumerated() {
             for (release, stages) in channel.releases {
                 for stage in stages {
                     let openRelease = openRelease(of: release, to: stage)
                     openedAt[openRelease] = before.openedAt[openRelease] ?? now
                 }
             }
-            let earlier = before.channels.first { $0.name == channel.name }?.statuses
+            let earlier = before.channels.first { $0.name == channel.name }
             for (node, new) in channel.statuses {
-                let old = earlier?[node]
+                let old = earlier?.statuses[node]
+                channels[index].firstAttempts[node] = Self.firstAttempt(
+                    known: earlier?.firstAttempts[node], from: old, to: new)
                 let isSame =
                     old?.phase == new.phase && old?.active == new.active
                     && old?.storedBytes == new.storedBytes
@@ -65,6 +69,22 @@ package struct ContentWatch: Sendable {
                     isSame ? progressedAt[node] ?? before.progressedAt[node] ?? now : now
             }
         }
+    }
+
+    /// A server has not attempted the releases that came and went before it joined, while it was
+    /// offline or outside its download hours.
+    private static func firstAttempt(
+        known: ReleaseNumber?, from old: ChannelProgress?, to new: ChannelProgress
+    ) -> ReleaseNumber? {
+        if new.phase == .refused { return nil }
+        if let known, old?.active == new.active { return known }
+        // If this host starts during a download, it cannot know which releases were attempted.
+        if old == nil, new.phase == .fetching, !new.reason.contains(hoursSetting),
+            let active = new.active
+        {
+            return active
+        }
+        return new.storedBytes > 0 && new.target != new.active ? new.target : nil
     }
 
     /// Assesses the channels that a server reports or should have.
@@ -92,11 +112,25 @@ package struct ContentWatch: Sendable {
             if state == .held, let status, isStageOverdue(status, in: channel, now: now) {
                 state = .behind
             }
+            let missed = firstMissed(by: member.node, in: channel, pending, now: now)
+            if state == .updating, missed != nil { state = .behind }
             return ChannelHealth(
                 channel: channel.name, state: state,
                 dueRelease: pending.first(where: \.isDue)?.number ?? status?.active,
-                pendingRelease: pending.first?.number, progress: status)
+                pendingRelease: pending.first?.number, progress: status, firstMissed: missed)
         }
+    }
+
+    /// The first release that a newer one replaced before a downloading server could activate it,
+    /// once it has been open for `stallLimit`. Progress towards the newer one does not excuse that.
+    private func firstMissed(
+        by node: NodeID, in channel: Channel, _ pending: [OpenRelease], now: Instant
+    ) -> ReleaseNumber? {
+        guard channel.statuses[node]?.phase == .fetching, let first = channel.firstAttempts[node],
+            let missed = pending.filter({ $0.isDue && $0.number >= first }).dropFirst().last,
+            let opened = openedAt[missed], now.since(opened) >= Self.stallLimit
+        else { return nil }
+        return missed.number
     }
 
     /// The state that follows from the reported phase; nil if it depends on recent progress.

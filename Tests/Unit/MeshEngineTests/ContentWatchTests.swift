@@ -39,6 +39,97 @@ private struct Shop {
     }
 }
 
+/// One site that is given a series of releases of the channel `web`, after release 1.1.
+private struct BusyShop {
+    private let member: RolloutMember = RolloutMember(
+        node: TestMesh.bytes(1, 7), site: "s1", groups: [], isCoordinator: false)
+    var watch: ContentWatch = ContentWatch()
+    var releases: [Release] = [Shop.release(1)]
+    var active: ReleaseNumber? = Shop.release(1).number
+    private(set) var health: ChannelHealth?
+
+    /// Publishes the releases up to `target`, and assesses the site while it reports on that one.
+    @discardableResult
+    mutating func state(
+        at seconds: Int64, target: UInt64, bytes: UInt64,
+        _ phase: ChannelProgress.Phase = .fetching,
+        reason: String = ""
+    ) -> ChannelHealth.State? {
+        while UInt64(releases.count) < target {
+            releases.append(Shop.release(UInt64(releases.count) + 1))
+        }
+        let now = Instant(nanoseconds: seconds * 1_000_000_000)
+        let status = ChannelProgress(
+            channel: "web", active: active, target: Shop.release(target).number, phase: phase,
+            storedBytes: bytes, totalBytes: 100, reason: reason)
+        let channel = ContentWatch.Channel(
+            "web", releases: releases.map { (release: $0, openStages: Set([0])) },
+            statuses: [member.node: status])
+        watch.observe([channel], localTime: "2030-01-01T12:00", now: now)
+        health = watch.channels(of: member, canProgress: true, upFor: nil, now: now).first
+        return health?.state
+    }
+}
+
+@Suite struct `A server that newer releases overtake` {
+    @Test(arguments: [false, true])
+    func `is behind from the first that it missed until it activates one`(isNew: Bool) {
+        var shop = BusyShop()
+        if isNew { shop.active = nil }
+        #expect(shop.state(at: 0, target: 2, bytes: 70) == .updating)
+        #expect(shop.state(at: 30, target: 3, bytes: 5) == .updating)
+        #expect(shop.state(at: 60, target: 4, bytes: 6) == .behind)
+        #expect(shop.state(at: 70, target: 4, bytes: 99) == .behind)
+        #expect(shop.health?.issue(of: "s1/a")?.text(.reason)?.hasPrefix("since 1.2,") == true)
+        shop.active = Shop.release(4).number
+        #expect(shop.state(at: 80, target: 5, bytes: 1) == .updating)
+        #expect(shop.state(at: 200, target: 5, bytes: 2) == .updating)
+    }
+
+    @Test func `is behind again a minute after a restart`() {
+        var shop = BusyShop()
+        shop.state(at: 0, target: 2, bytes: 70)
+        #expect(shop.state(at: 60, target: 3, bytes: 5) == .behind)
+        shop.watch = ContentWatch()
+        shop.state(at: 100, target: 3, bytes: 0)
+        #expect(shop.state(at: 160, target: 3, bytes: 9) == .behind)
+    }
+
+    @Test func `is not blamed for releases that it had no chance to download`() {
+        var joined = BusyShop()
+        joined.active = nil
+        joined.state(at: 0, target: 9, bytes: 1)
+        #expect(joined.state(at: 900, target: 9, bytes: 2) == .updating)
+
+        var returned = BusyShop()
+        returned.state(at: 0, target: 1, bytes: 100, .active)
+        returned.state(at: 10, target: 9, bytes: 1)
+        #expect(returned.state(at: 900, target: 9, bytes: 2) == .updating)
+
+        var nightly = BusyShop()
+        #expect(nightly.state(at: 0, target: 2, bytes: 0, reason: "content.hours") == .held)
+        #expect(nightly.state(at: 900, target: 3, bytes: 0, reason: "content.hours") == .held)
+        #expect(nightly.state(at: 9000, target: 3, bytes: 1) == .updating)
+    }
+
+    @Test func `is not blamed for the release that its probe refused`() {
+        var shop = BusyShop()
+        shop.state(at: 0, target: 2, bytes: 70)
+        #expect(shop.state(at: 10, target: 2, bytes: 100, .refused) == .failed)
+        #expect(shop.state(at: 900, target: 3, bytes: 1) == .updating)
+    }
+
+    @Test func `is not overtaken by a scheduled, staged or foreign release`() {
+        var shop = BusyShop()
+        shop.releases = (UInt64(1)...5).map { Shop.release($0) }
+        shop.releases[2].activateAt = "2030-12-24T06:00"
+        shop.releases[3].stages = [.sites(["pilot"]), .all]
+        shop.releases[4].audience = .site("other")
+        shop.state(at: 0, target: 2, bytes: 1)
+        #expect(shop.state(at: 900, target: 2, bytes: 2) == .updating)
+    }
+}
+
 /// A release is a set of files that rolls out to servers in stages. These tests check when a server
 /// that lacks it counts as `updating`, as `held` (waiting for its stage or its download hours) or
 /// as `behind`. A download may stall for a minute, and a scheduled wait may last 26 hours.
