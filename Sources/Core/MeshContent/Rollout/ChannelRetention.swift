@@ -8,12 +8,19 @@ internal import MeshCore
 /// Two older releases may be needed again: the *rollback*, to which an operator can return, and the
 /// *fallback*, which is served automatically if the health check (`probe`) of a new release fails.
 struct ChannelRetention {
+    /// The limit on a channel's bases. Each also takes memory, for its manifest.
+    private static let basesMax: Int = 8
+    /// The bases of a channel may always take this much, however small its active release is.
+    private static let baseBudgetMin: UInt64 = 1 << 30
+
     let catalog: ReleaseCatalog
     let server: RolloutMember
     let serving: ServingState
     let stored: Set<Digest>
     /// The manifests that are being uploaded, downloaded or activated.
     let inUse: Set<Digest>
+    /// How many other sites serve each release; nil while that is unknown.
+    let demand: [ReleaseNumber: Int]?
     let localTime: String
 
     private var active: ReleaseNumber { serving.active ?? .zero }
@@ -45,7 +52,8 @@ struct ChannelRetention {
     }
 
     /// The manifests to keep while disk space allows. All releases newer than the active release
-    /// are kept, plus `count` others. The active release and its rollback are counted first.
+    /// are kept, plus `count` others and the bases. The active release and its rollback are counted
+    /// first.
     func retained(count: Int) -> Set<Digest> {
         var past: Set<Digest> = []
         let preferred = [serving.manifest, rollback(of: active), fallback].compactMap { $0 }
@@ -54,7 +62,25 @@ struct ChannelRetention {
             past.insert(manifest)
         }
         let later = catalog.releases.filter { $0.number >= active }.map(\.manifest)
-        return essential.union(past).union(later)
+        let kept = essential.union(past).union(later)
+        return kept.union(bases(beside: kept, keep: count))
+    }
+
+    /// The old releases that other sites still serve, against which their next one is a patch.
+    /// Those of most sites come first, in the space that `keep` active releases would take.
+    private func bases(beside kept: Set<Digest>, keep: Int) -> Set<Digest> {
+        guard let demand else { return stored }
+        let activeBytes: UInt64 = catalog[active]?.release.totalBytes ?? 0
+        var budget: UInt64 = max(Self.baseBudgetMin, activeBytes * UInt64(UInt16(clamping: keep)))
+        var bases: Set<Digest> = []
+        for (number, _) in demand.sorted(by: { ($0.value, $0.key) > ($1.value, $1.key) }) {
+            guard let release = catalog[number]?.release, stored.contains(release.manifest),
+                !kept.contains(release.manifest), release.totalBytes <= budget,
+                bases.count < Self.basesMax, bases.insert(release.manifest).inserted
+            else { continue }
+            budget -= min(budget, release.totalBytes)
+        }
+        return bases
     }
 
     /// The stored releases that may be removed, oldest first. If several releases share a manifest,

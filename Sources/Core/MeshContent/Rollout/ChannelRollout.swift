@@ -44,6 +44,8 @@ package struct ChannelRollout: Sendable {
     /// The manifests whose files a publisher is uploading to this server.
     var uploads: Set<Digest> = []
     var damage: [Digest: ContentDamage]
+    /// How many other sites serve each release; nil until a central server has counted them.
+    var demand: [ReleaseNumber: Int]?
     private var serving: ServingState
     /// The active release, if a wrong clock activated it before its time.
     private var earlyRelease: Release?
@@ -58,6 +60,7 @@ package struct ChannelRollout: Sendable {
         (self.name, self.server, self.settings) = (name, server, settings)
         stored = disk.manifests
         damage = disk.damage
+        demand = server.isCoordinator ? nil : [:]
         serving = ServingState(
             name, disk, hasProbe: settings.hasProbe && name != UpgradeGate.channel)
     }
@@ -107,7 +110,8 @@ package struct ChannelRollout: Sendable {
             return effects
         }
         failure = nil
-        return isRevert ? effects : effects + [prune(keepsPartial: false, at: time)]
+        if isRevert { return effects }
+        return effects + [prune(keepsPartial: expectsDownload(after: release), at: time)]
     }
 
     mutating func probed(run: UInt64, _ outcome: ProbeOutcome, at now: Instant) -> [RolloutEffect] {
@@ -290,7 +294,25 @@ package struct ChannelRollout: Sendable {
         let wanted: [Digest?] = [download?.manifest, target?.release.manifest]
         return ChannelRetention(
             catalog: catalog, server: server, serving: serving, stored: stored,
-            inUse: uploads.union(wanted.compactMap { $0 }), localTime: time.local)
+            inUse: uploads.union(wanted.compactMap { $0 }), demand: demand, localTime: time.local)
+    }
+
+    /// Removes the releases that were kept for sites that no longer serve them.
+    mutating func removeUnwanted(at time: RolloutTime) -> [RolloutEffect] {
+        guard release(active) != nil, !isSwitching, serving.probe == nil,
+            !stored.isSubset(of: retention(at: time).retained(count: settings.keep))
+        else { return [] }
+        return [prune(keepsPartial: true, at: time)]
+    }
+
+    /// Whether a download is to come that could take chunks from cancelled ones. A rollback is
+    /// usually followed by a correction of the release that it interrupted.
+    private func expectsDownload(after activated: Release) -> Bool {
+        activated.rollbackOf != 0
+            || catalog.releases.contains {
+                $0.number > activated.number && !stored.contains($0.manifest)
+                    && !server.isOutsideGroup(of: $0)
+            }
     }
 
     /// Removes releases on request. A download that failed for lack of space is retried at once.
@@ -301,7 +323,7 @@ package struct ChannelRollout: Sendable {
         return keep(known.subtracting(evicted), keepsPartial: true)
     }
 
-    /// - Parameter keepsPartial: whether incomplete files stay, so that an upload can resume.
+    /// - Parameter keepsPartial: whether incomplete files stay, for a later transfer to reuse.
     private mutating func prune(keepsPartial: Bool, at time: RolloutTime) -> RolloutEffect {
         keep(retention(at: time).retained(count: settings.keep), keepsPartial: keepsPartial)
     }

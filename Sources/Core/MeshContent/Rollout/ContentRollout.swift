@@ -20,6 +20,7 @@ package struct ContentRollout: Sendable {
     package private(set) var signingTimes: ClosedRange<Int64>?
     private var sitePeers: [NodeID] = []
     private var coordinator = StageCoordinator()
+    private var census: ReleaseCensus = ReleaseCensus()
     private var reporter = StatusReporter()
     private var upgrades: UpgradeGate
 
@@ -37,8 +38,10 @@ package struct ContentRollout: Sendable {
     /// Whether an activation or a health check (probe) is imminent, so ticks should be frequent.
     package var isBusy: Bool { channels.values.contains { $0.isBusy } }
 
-    /// Whether the next tick must list the fleet, because this server has a stage to open.
-    package func needsFleet(at time: RolloutTime) -> Bool { !pendingStages(at: time).isEmpty }
+    /// Whether the next tick must list the fleet, to open a stage or to count what sites serve.
+    package func needsFleet(at time: RolloutTime) -> Bool {
+        isCensusDue(at: time) || !pendingStages(at: time).isEmpty
+    }
 
     /// The newest known release with these files.
     package func release(with manifest: Digest) -> Release? {
@@ -49,9 +52,14 @@ package struct ContentRollout: Sendable {
         return nil
     }
 
-    /// The stored releases that may be removed to free space, oldest first in each channel.
+    /// The stored releases that may be removed to free space, oldest first. Those that other sites
+    /// still serve come last.
     package func evictable(at time: RolloutTime) -> [Release] {
-        channels.keys.sorted().flatMap { self[$0].retention(at: time).evictable }
+        func rank(_ release: Release) -> (Int, UInt64) {
+            (channels[release.channel]?.demand?[release.number] ?? 0, release.created)
+        }
+        return channels.keys.sorted().flatMap { self[$0].retention(at: time).evictable }
+            .sorted { rank($0) < rank($1) }
     }
 
     package mutating func step(_ input: RolloutInput, at time: RolloutTime) -> [RolloutEffect] {
@@ -86,7 +94,7 @@ package struct ContentRollout: Sendable {
             let decisions = coordinator.decide(
                 pending, halts: upgradeHalts, fleet: fleet, statuses: statuses, recorded: recorded,
                 at: now)
-            return decisions.map { .decide($0) }
+            return decisions.map { RolloutEffect.decide($0) } + takeCensus(of: fleet, at: time)
         case .regrouped(let member):
             server = member
             for name in Array(channels.keys) { self[name].server = member }
@@ -99,7 +107,10 @@ package struct ContentRollout: Sendable {
             self[name].fail(manifest, reason: reason, at: now)
         case .damaged(let name, let manifest, let damage): self[name].damage[manifest] = damage
         case .evict(let name, let manifests): return [self[name].evict(manifests, at: time)]
-        case .activated(let name, let error): return self[name].activated(error: error, at: time)
+        case .activated(let name, let error):
+            let demand: [ReleaseNumber: Int]? = census.demand(in: name, statuses)
+            if let demand { self[name].demand = demand }
+            return self[name].activated(error: error, at: time)
         case .probed(let name, let run, let outcome):
             return self[name].probed(run: run, outcome, at: now)
         case .installer(let checkIn): upgrades.receive(checkIn, at: now)
@@ -121,7 +132,7 @@ package struct ContentRollout: Sendable {
         case .decision(let decision): self[decision.channel].catalog.decisions.insert(decision)
         case .status(let node, let progress):
             let read: [ChannelProgress] = progress.map(\.asRead)
-            statuses[node] = read
+            if statuses.updateValue(read, forKey: node) == nil { census.expire() }
             upgrades.observe(read, of: node)
         case .reset:
             for node in statuses.keys { upgrades.observe([], of: node) }
@@ -129,6 +140,24 @@ package struct ContentRollout: Sendable {
             for name in Array(channels.keys) { self[name].catalog.decisions = [] }
         }
         return []
+    }
+
+    private func isCensusDue(at time: RolloutTime) -> Bool {
+        server.isCoordinator && !channels.isEmpty && census.isDue(at: time.monotonic)
+    }
+
+    private mutating func takeCensus(
+        of fleet: [RolloutMember], at time: RolloutTime
+    ) -> [RolloutEffect] {
+        guard !fleet.isEmpty, isCensusDue(at: time) else { return [] }
+        census.list(fleet, except: server.site, owned: coordinator.owned, at: time.monotonic)
+        var effects: [RolloutEffect] = []
+        for name in channels.keys.sorted() {
+            let demand: [ReleaseNumber: Int]? = census.demand(in: name, statuses)
+            self[name].demand = demand
+            effects += self[name].removeUnwanted(at: time)
+        }
+        return effects
     }
 
     /// A failed upgrade halts in any stage, because the servers of one stage install it in turn.

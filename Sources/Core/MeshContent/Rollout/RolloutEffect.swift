@@ -11,7 +11,7 @@ package enum RolloutEffect: Equatable, Sendable {
     case offer(Digest, Audience)
     /// Download a release. `base` is a stored manifest that probably shares most of its bytes.
     case download(Release, base: Digest?)
-    /// Stop a download and delete its partial files.
+    /// Stop a download. Its partial files stay, so that the next one can take their chunks.
     case cancelDownload(Digest)
     /// Write a marker durably, or remove it if the number is nil.
     case mark(channel: String, RolloutMarker, ReleaseNumber?)
@@ -36,7 +36,7 @@ package enum RolloutEffect: Equatable, Sendable {
         package let manifests: Set<Digest>
         /// The known manifests that are removed, and must no longer be offered.
         package let dropped: Set<Digest>
-        /// Whether partial files stay, because an interrupted publisher may resume.
+        /// Whether partial files stay, because a later download or upload may reuse them.
         package let keepsPartial: Bool
     }
 
