@@ -154,7 +154,7 @@ public struct ReleaseView: Codable, Sendable {
 
 /// One stage of a rollout.
 public struct StageView: Codable, Sendable {
-    /// Its sites, as given to `--stage`: `site:NAME[,NAME]`, `group:NAME`, `10%` or `all`.
+    /// Its sites, in the form of `--stage`: `site:NAME[,NAME]`, `group:NAME`, `10%` or `all`.
     public var sites: String
     /// Whether the stage was opened.
     public var isOpened: Bool

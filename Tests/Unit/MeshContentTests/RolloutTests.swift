@@ -114,12 +114,48 @@ import Testing
         _ = rollout.step(.owns([lower]), at: time)
         #expect(decisions(after: .release(channel.sign(release))) == [decision(lower)])
         #expect(decisions(after: .decision(decision(lower))).isEmpty)
-        // Empty votes alone open nothing: some shard must have seen the release work.
-        #expect(decisions(after: .decision(decision(upper))).isEmpty)
         #expect(decisions(after: .decision(decision(upper, isEmpty: false))) == [decision(nil)])
         // A key is `stage/CHANNEL/EPOCH/VERSION/STAGE`, and a vote appends its range.
         #expect(StageDecision(key: "stage/menu/1/6/1/0000-7fff/empty") == decision(lower))
         #expect(StageDecision(key: "stage/menu/1/6/1/0000-7fff/other") == nil)
+    }
+
+    @Test(arguments: [false, true])
+    func `opens the stage after an empty one once the hold time has passed`(isShard: Bool) {
+        var rollout = restarted(stored: [4])
+        var release: Release = channel.release(6, stages: [.sites(["pilto"]), .all])
+        release.holdSeconds = 300
+        func decisions(at seconds: Int) -> [StageDecision] {
+            let now = RolloutTime(
+                monotonic: time.monotonic.advanced(by: .seconds(seconds)), local: time.local)
+            return rollout.step(.tick(sitePeers: [], fleet: [member("pilot")]), at: now)
+                .compactMap { if case .decide(let decision) = $0 { decision } else { nil } }
+        }
+        if isShard { _ = rollout.step(.owns([.all]), at: time) }
+        _ = rollout.step(.records([.release(channel.sign(release))]), at: time)
+        #expect(decisions(at: 0).isEmpty)
+        #expect(decisions(at: 299).isEmpty)
+        if isShard {
+            let vote = StageDecision(
+                channel: "menu", release: number(6), stage: 1,
+                vote: StageDecision.Vote(range: .all, isEmpty: true))
+            #expect(decisions(at: 300) == [vote])
+            _ = rollout.step(.records([.decision(vote)]), at: time)
+        }
+        #expect(
+            decisions(at: 300) == [StageDecision(channel: "menu", release: number(6), stage: 1)])
+    }
+
+    @Test(arguments: [false, true])
+    func `keeps partial files at an activation only for a download to come`(isOneToCome: Bool) {
+        var rollout = restarted(stored: [4, 6])
+        var scheduled: Release = channel.release(8, manifest: files(8))
+        scheduled.activateAt = "2030-12-24T06:00"
+        let later: [RolloutRecord] = isOneToCome ? [.release(channel.sign(scheduled))] : []
+        _ = rollout.step(.records([record(4), record(6)] + later), at: time)
+        let prunes: [Bool] = rollout.step(.activated(channel: "menu", error: nil), at: time)
+            .compactMap { if case .prune(_, let kept) = $0 { kept.keepsPartial } else { nil } }
+        #expect(prunes == [isOneToCome])
     }
 
     @Test func `reads only exact keys as stage decisions`() {

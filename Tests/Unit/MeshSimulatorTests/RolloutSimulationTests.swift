@@ -62,6 +62,21 @@ import Testing
         #expect(violation { $0.checkStages(minute: 20) }.contains("neither opened"))
     }
 
+    @Test func `requires an empty stage to last the hold time, and then to end`() {
+        func outcome(opening seconds: Double?) -> String {
+            violation { checker in
+                let release = RolloutChecker.Publication(
+                    files: 6, minute: 0, stages: ["s1": 1, "s2": 1], stageCount: 2, holdSeconds: 30)
+                checker.published(6, release, at: 100)
+                if let seconds { checker.stageOpened(1, of: 6, at: seconds) }
+                checker.checkStages(minute: 20)
+            }
+        }
+        #expect(outcome(opening: 130) == "none")
+        #expect(outcome(opening: 129).contains("hold time"))
+        #expect(outcome(opening: nil).contains("neither opened"))
+    }
+
     @Test(arguments: [4, 5]) func `allows a revert only after five failed probes`(failures: Int) {
         let found = violation { checker in
             checker.served("a", 4, minute: 10, at: 600)

@@ -73,22 +73,12 @@ struct UpgradePublish: KeyedCommand {
         try await warn(about: found[0], at: connection.client())
     }
 
-    /// A publisher's token may not be allowed to read what these warnings need.
+    /// A publisher's token may not be allowed to read what this warning needs.
     private func warn(about package: DebianPackage, at client: NodeClient) async throws {
         if let status = try? await client.status(), try package.isOlder(than: status.version) {
             Console.report(
                 "! \(status.site)/\(status.node) already runs \(status.version); a server above \(package.version) keeps its version, and reports 'installed'"
             )
-        }
-        guard let fleet = try? await client.quiet.fleetChanges(), fleet.missing == nil else {
-            return
-        }
-        for case .sites(let names) in stage.compactMap({ Stage($0) }) {
-            for name in Set(names).subtracting(fleet.servers.map(\.site)).sorted() {
-                Console.report(
-                    "! the site '\(name)' has no known server; if that is a mistake, publish again with other stages"
-                )
-            }
         }
     }
 }

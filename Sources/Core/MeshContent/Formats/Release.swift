@@ -40,6 +40,21 @@ package enum Stage: Hashable, Sendable {
     /// A percentage of all sites, chosen by a hash of the channel and the site's name.
     case percent(UInt8)
     case all
+
+    /// A site's number from 0 to 99 in a channel. A percentage above it includes the site.
+    static func percentile(of site: String, in channel: String) -> UInt8 {
+        let hash = Blake2b.hash(Array("\(channel)\u{0}\(site)".utf8)).array
+        return UInt8((UInt16(hash[0]) << 8 | UInt16(hash[1])) % 100)
+    }
+
+    func includes(_ site: String, groups: [String], in channel: String) -> Bool {
+        switch self {
+        case .all: true
+        case .sites(let names): names.contains(site)
+        case .group(let name): groups.contains(name)
+        case .percent(let share): Self.percentile(of: site, in: channel) < share
+        }
+    }
 }
 
 extension Stage: LosslessStringConvertible {
@@ -220,16 +235,7 @@ package struct Release: Hashable, Sendable {
     /// Returns the index of the first stage that includes a site, or nil if none does.
     package func stage(of site: String, groups: [String]) -> Int? {
         if stages.isEmpty { return 0 }
-        return stages.firstIndex { stage in
-            switch stage {
-            case .all: return true
-            case .sites(let names): return names.contains(site)
-            case .group(let name): return groups.contains(name)
-            case .percent(let share):
-                let hash = Blake2b.hash(Array("\(channel)\u{0}\(site)".utf8)).array
-                return (UInt16(hash[0]) << 8 | UInt16(hash[1])) % 100 < UInt16(share)
-            }
-        }
+        return stages.firstIndex { $0.includes(site, groups: groups, in: channel) }
     }
 }
 

@@ -120,13 +120,15 @@ package struct RolloutMember: Sendable {
 
     /// The index of this server's stage; nil if the release is not addressed to it.
     package func stage(in release: Release) -> Int? {
-        let isAddressed =
-            switch release.audience {
-            case .all: true
-            case .site(let name): name == site
-            case .group(let name): groups.contains(name)
-            }
-        return isAddressed || isCoordinator ? release.stage(of: site, groups: groups) : nil
+        receives(release.audience) ? release.stage(of: site, groups: groups) : nil
+    }
+
+    func receives(_ audience: Audience) -> Bool {
+        switch audience {
+        case .all: true
+        case .site(let name): isCoordinator || name == site
+        case .group(let name): isCoordinator || groups.contains(name)
+        }
     }
 }
 

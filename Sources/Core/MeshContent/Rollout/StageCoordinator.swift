@@ -5,6 +5,8 @@ internal import MeshTrust
 
 /// A central server's part in staged rollouts: it opens the next stage once the previous one has
 /// been healthy for the hold time, and halts the rollout if a server there rejects the release.
+/// A stage without servers lasts the hold time too, in which an operator can correct a mistake and
+/// a new central server learns the fleet.
 ///
 /// In a sharded centre each shard sees only its own sites, so a stage opens once all have voted.
 struct StageCoordinator: Sendable {
@@ -43,8 +45,6 @@ struct StageCoordinator: Sendable {
                 if reports.contains(where: { $0?.phase == .refused && $0?.target == number }) {
                     let halt = StageDecision(channel: channel, release: number, stage: nil)
                     if !decisions.contains(halt) { decisions.append(halt) }
-                } else if reports.isEmpty {
-                    if vote != nil { decisions.append(approval) }
                 } else if reports.allSatisfy({ Self.hasVerified(number, $0) }) {
                     let since = healthySince[approval] ?? now
                     healthy[approval] = since
@@ -63,12 +63,12 @@ struct StageCoordinator: Sendable {
         return decisions
     }
 
-    /// Whether the votes cover every site, and some server has tried the release.
+    /// Whether the votes cover every site.
     private static func isApproved(_ opening: StageDecision, by all: Set<StageDecision>) -> Bool {
         let votes: [StageDecision.Vote] = all.filter {
             ($0.channel, $0.release, $0.stage) == (opening.channel, opening.release, opening.stage)
         }.compactMap(\.vote)
-        return votes.contains { !$0.isEmpty } && SiteRange.all.isCovered(by: votes.map(\.range))
+        return SiteRange.all.isCovered(by: votes.map(\.range))
     }
 
     /// Whether a server serves the release and has passed its health check. A later `target` also

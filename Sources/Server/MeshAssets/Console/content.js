@@ -153,9 +153,9 @@ export function rolloutProblems(channel) {
   return [
     problem({
       tone: "warn",
-      title: `The rollout of ${channel.channel} ${release} cannot continue`,
-      cause: `Stage ${next} (${stages[next - 1].sites}) has no servers, so nobody has tested the release.`,
-      next: ["Publish it again with other stages:", publish],
+      title: `The rollout of ${channel.channel} ${release} will continue untested`,
+      cause: `Stage ${next} (${stages[next - 1].sites}) has no servers, so the next one opens after the hold time.`,
+      next: ["If that is a mistake, publish it again with other stages:", publish],
     }),
   ];
 }
@@ -259,9 +259,9 @@ function stageList({ release, stages = [], is_halted, hold_seconds = 0 }, server
           "idle",
           is_halted ? "Will not open" : `Opens after stage ${index} is healthy for ${duration(hold_seconds)}`,
         ];
+      else if (stage.servers === 0 && !is_halted) state = ["warn", "Has no servers"];
       else if (stages[index + 1]?.is_opened || (total > 0 && done === total)) state = ["ok", "Done"];
       else if (is_halted) state = ["bad", "Halted"];
-      else if (stage.servers === 0) state = ["warn", "Has no servers"];
       else if (total === 0)
         state = ["busy", me().role === "central" ? "Open; no server has reported" : "Open at other sites"];
       return h(

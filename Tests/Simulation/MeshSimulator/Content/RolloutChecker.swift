@@ -35,7 +35,8 @@ struct RolloutChecker {
     private(set) var violation: String?
     private var publications: [Int: Publication] = [:]
     private var servers: [String: Server] = [:]
-    private var opened: [Int: Set<Int>] = [:]
+    /// When each stage of each version opened.
+    private var opened: [Int: [Int: Double]] = [:]
     private var halted: Set<Int> = []
 
     private mutating func require(_ condition: Bool, _ message: @autoclosure () -> String) {
@@ -44,7 +45,7 @@ struct RolloutChecker {
 
     private func wasOpened(_ version: Int, for site: String) -> Bool {
         guard let stage = publications[version]?.stages[site], stage > 0 else { return true }
-        return opened[version]?.contains(stage) == true
+        return opened[version]?[stage] != nil
     }
 
     private func members(of stage: Int, in publication: Publication) -> [String] {
@@ -57,8 +58,9 @@ struct RolloutChecker {
         servers[name] = Server(site: site, hasProbe: hasProbe)
     }
 
-    mutating func published(_ version: Int, _ publication: Publication) {
+    mutating func published(_ version: Int, _ publication: Publication, at seconds: Double = 0) {
         publications[version] = publication
+        opened[version] = opened[version] ?? [0: seconds]
     }
 
     /// Records that a server has switched to another version.
@@ -119,12 +121,15 @@ struct RolloutChecker {
     }
 
     mutating func stageOpened(_ stage: Int, of version: Int, at seconds: Double) {
-        guard let publication = publications[version],
-            opened[version, default: []].insert(stage).inserted
-        else { return }
-        let previous = members(of: stage - 1, in: publication)
-        require(!previous.isEmpty, "stage \(stage) of \(version) opened after an empty stage")
-        for name in previous {
+        guard let publication = publications[version], opened[version]?[stage] == nil else {
+            return
+        }
+        opened[version, default: [:]][stage] = seconds
+        let previousOpened: Double = opened[version]?[stage - 1] ?? .infinity
+        require(
+            seconds - previousOpened >= publication.holdSeconds,
+            "stage \(stage) of \(version) opened before the previous one had lasted the hold time")
+        for name in members(of: stage - 1, in: publication) {
             let since = servers[name]?.passed[version] ?? .infinity
             require(
                 seconds - since >= publication.holdSeconds,
@@ -166,15 +171,14 @@ struct RolloutChecker {
         }
     }
 
-    /// Checks at the same point that the current release is not waiting for a stage without cause.
+    /// Checks at the same point that the current release is not waiting for a stage.
     mutating func checkStages(minute: Int) {
         guard let version = publications.filter({ $0.value.minute <= minute }).keys.max(),
             let publication = publications[version], !halted.contains(version),
             let stage = (1..<max(1, publication.stageCount)).first(where: {
-                opened[version]?.contains($0) != true
+                opened[version]?[$0] == nil
             })
         else { return }
-        let isEmpty = members(of: stage - 1, in: publication).isEmpty
-        require(isEmpty, "stage \(stage) of \(version) neither opened nor was halted")
+        require(false, "stage \(stage) of \(version) neither opened nor was halted")
     }
 }

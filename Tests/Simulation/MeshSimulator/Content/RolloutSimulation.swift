@@ -125,7 +125,8 @@ package final class RolloutSimulation {
     }
 
     private func release(_ published: SimulatedPublisher.Published, at server: RolloutServer) {
-        checker.published(Int(published.signed.release.number.version), published.description)
+        let version = Int(published.signed.release.number.version)
+        checker.published(version, published.description, at: seconds)
         replicate(.release(published.signed), from: server)
     }
 

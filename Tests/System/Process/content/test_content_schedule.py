@@ -43,10 +43,11 @@ class ContentSchedule(unittest.TestCase):
     def schedule(self):
         self.assertEqual(self.publish("monday", f"--activate-at={self.soon}").stdout, "web 1.4\n")
 
-    def at_terminal(self, *arguments):
+    def at_terminal(self, *arguments, typed=b""):
         master, terminal = pty.openpty()
         self.addCleanup(os.close, master)
         self.addCleanup(os.close, terminal)
+        os.write(master, typed)
         command = [self.sandbox.programs / "meshctl", "content", *arguments, f"--data={self.centre.data}"]
         return subprocess.run(
             command,
@@ -150,6 +151,22 @@ class ContentSchedule(unittest.TestCase):
         self.assertEqual(centre["WAITING-FOR"], "stage 2")
         self.assertIn("stage 2 of 2 (all)", status.stdout)
         self.assertEqual(self.releases()["1.4"]["STAGE"], "1/2")
+
+    def test_stages_are_resolved_and_an_empty_one_does_not_block(self):
+        shop = self.mesh.join("shop", "s1")
+        shop.start(f"--mesh-seeds={self.centre.address}")
+        self.wait_for("today", shop)
+        flags = ["--stage=site:pilto", "--stage=1%", "--hold=0"]
+        refused = self.at_terminal("publish", "web", "web", "--keys=keys", *flags, typed=b"no\n")
+        self.assertEqual((refused.returncode, set(self.releases())), (ExitCode.ERROR, {"1.2"}), refused.stderr)
+        done = self.publish("staged", *flags)
+        self.assertEqual(done.stdout, "web 1.4\n")
+        self.assertIn("stage 2 of 3: site:s1 (for 1%)", done.stderr)
+        self.assertIn("warning: site:pilto has no server", done.stderr)
+        self.assertEqual(self.publish("staged", *flags).stdout, "web 1.4\n")
+        self.wait_for("staged")
+        at_shop = shop.ctl("content", "publish", "web", "web", "--keys=keys", "--stage=50%", "--hold=1", "--dry-run")
+        self.assertIn("the stages are not checked", at_shop.stderr)
 
     def test_bad_times_and_stages_are_refused(self):
         for flags, word in (

@@ -191,8 +191,8 @@ class TestWhatWouldStallARollout:
         assert "keeps its version" in warnings
 
     def test_publish_names_only_the_unknown_site(self, warnings):
-        assert "'yrok'" in warnings
-        assert "'hq'" not in warnings
+        assert "site:yrok has no server" in warnings
+        assert warnings.count("has no server") == 1
 
     @pytest.fixture(scope="class")
     def servers(self, centre, warnings):

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshClient
+import MeshContent
+import MeshCore
+
+/// Resolves the stages of a new release against the fleet, and shows the result to the operator.
+struct StageResolution {
+    private let requested: [Stage]
+    private let channel: String
+    /// Nil if there are no stages, or the fleet is unknown.
+    private let plan: StagePlan?
+
+    /// The stages to sign. Without a plan, a percentage keeps its meaning by hash.
+    var stages: [Stage] { plan?.stages ?? requested }
+
+    init(_ requested: [Stage], channel: String, audience: Audience, at client: NodeClient) async {
+        self.requested = requested
+        self.channel = channel
+        var fleet: [RolloutMember]?
+        do {
+            if requested.count > 1 { fleet = try await Self.fleet(at: client.quiet) }
+        } catch {
+            Console.report(
+                """
+                warning: the stages are not checked, so one may have no servers: \(Failure.message(of: error))
+                to check them, publish through a central server, with a token that also has _mesh:r
+                """)
+        }
+        plan = fleet.map { StagePlan(requested, channel: channel, audience: audience, fleet: $0) }
+    }
+
+    private static func fleet(at client: NodeClient) async throws -> [RolloutMember] {
+        guard try await client.status().role == "central" else {
+            throw Failure("this server does not know every site")
+        }
+        let view: FleetChangesView = try await client.fleetChanges()
+        guard view.missing == nil else { throw Failure("a shard of the centre did not respond") }
+        return view.servers.map {
+            RolloutMember(
+                node: .zero, site: $0.site, groups: $0.groups, isCoordinator: $0.role == "central")
+        }
+    }
+
+    /// Whether an existing release has these stages. A percentage means other sites as the fleet
+    /// changes, which is no reason to repeat a rollout that has finished.
+    func matches(_ signed: [Stage], _ view: ReleaseView) -> Bool {
+        if signed == requested || signed == stages { return true }
+        let fixed: [Stage] = requested.filter { if case .percent = $0 { false } else { true } }
+        return fixed != requested && fixed.allSatisfy { signed.contains($0) }
+            && view.stages?.last?.isOpened == true
+    }
+
+    /// Prints the stages. If one names a site or group without servers, an operator at a terminal
+    /// must confirm. A script gets only a warning, for compatibility.
+    func confirm(isDryRun: Bool) throws {
+        guard let plan else { return }
+        for (index, step) in plan.steps.enumerated() {
+            let origin: String = step.stage == step.requested ? "" : " (for \(step.requested))"
+            Console.report("stage \(index + 1) of \(plan.steps.count): \(step.stage)\(origin)")
+        }
+        for stage in requested where !plan.steps.contains(where: { $0.requested == stage }) {
+            Console.report("left out the stage \(stage), because no site remains for it")
+        }
+        for stage in plan.vacant {
+            Console.report(
+                "warning: \(stage) has no server in the audience, so the rollout will go on without a test there"
+            )
+        }
+        guard !plan.vacant.isEmpty, !isDryRun, Console.isInteractive else { return }
+        try Consent.prompt.require(channel, to: "publish with these stages")
+    }
+}
