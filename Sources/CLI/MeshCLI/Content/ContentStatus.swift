@@ -12,7 +12,8 @@ struct ContentStatus: AsyncParsableCommand {
         discussion: """
             A central server shows every site, and any other server shows its own site. The server \
             that answers is marked with *. STATE is behind if a server lacks a release and is \
-            unreachable or has made no progress for a minute.
+            unreachable or has made no progress for a minute. At a terminal, --watch also shows \
+            the rate and the time left of each download.
 
             Exits with 0 if every server is up to date or only waits for an activation time, 2 \
             while one is behind, and 3 if one has failed.
@@ -29,7 +30,34 @@ struct ContentStatus: AsyncParsableCommand {
     @OptionGroup var options: ChannelOptions
 
     func run() async throws {
-        try await options.show(table: show, exitCode: Self.exitCode)
+        let began: ContinuousClock.Instant = .now
+        var rates = DownloadRates()
+        func frame(_ view: ContentView) {
+            show(view)
+            guard options.output.watch, Console.isTerminal else { return }
+            Self.showDownloads(view, &rates, at: began.duration(to: .now))
+        }
+        try await options.show(table: frame, exitCode: Self.exitCode)
+    }
+
+    /// Gives each download a line of its own, because a narrow table hides the rate and the time.
+    private static func showDownloads(
+        _ view: ContentView, _ rates: inout DownloadRates, at now: Duration
+    ) {
+        var downloads: [String: (server: ServerContentView, ownRate: Double?)] = [:]
+        for channel in view.channels {
+            for (index, server) in ([channel.own] + channel.servers).enumerated()
+            where server.phase == .fetching && !server.isReportOutdated {
+                let name = "\(channel.channel) \(server.target) on \(server.site)/\(server.node)"
+                downloads[name] = (server, index == 0 ? channel.bytesPerSecond : nil)
+            }
+        }
+        rates.observe(downloads.mapValues(\.server.bytesHere), at: now)
+        for (name, (server, ownRate)) in downloads.sorted(by: { $0.key < $1.key }) {
+            let rate: Double? = server.reachable == false ? nil : ownRate ?? rates.rate(of: name)
+            let summary = ProgressBar.summary(server.bytesHere, of: server.bytesAll, rate: rate)
+            Console.paragraph("\(name): \(summary)")
+        }
     }
 
     private static func exitCode(_ view: ContentView) -> ExitCode {
@@ -155,12 +183,12 @@ struct ContentStatus: AsyncParsableCommand {
         else { return notes }
         let pending = "stage \(next + 1) of \(stages.count) (\(stages[next].sites))"
         let previous = "stage \(next) (\(stages[next - 1].sites))"
+        let hold = Console.age(Double(release.holdSeconds ?? 0))
         if stages[next - 1].servers == 0 {
             notes.append(
-                "! \(name): \(pending) cannot open because \(previous) has no servers; publish again with other stages"
+                "! \(name): \(pending) opens untested after \(hold), because \(previous) has no servers"
             )
         } else {
-            let hold = Console.age(Double(release.holdSeconds ?? 0))
             notes.append("\(name): \(pending) opens when \(previous) has been healthy for \(hold)")
         }
         return notes
