@@ -38,11 +38,14 @@ struct ChunkCache {
 
     /// Whether any write from now on will change the file's stamp. Call it before reading the file.
     static func accepts(_ file: FolderSnapshot.File, openedAs descriptor: CInt) -> Bool {
-        // A file system rounds times to the kernel's tick, or else to as much as two seconds.
-        let tick: Double = file.changed == file.changed.rounded() ? 2.1 : 0.1
-        return Date().timeIntervalSince1970 - file.changed > tick
+        isSettled(changed: file.changed, now: Date().timeIntervalSince1970)
             && FileStamp(descriptor: descriptor) == file.stamp
             && reliableFileSystems.contains(mesh_file_system_type(descriptor))
+    }
+
+    /// A file system rounds times to the kernel's tick, or else to as much as two whole seconds.
+    static func isSettled(changed: Double, now: Double) -> Bool {
+        now - changed > (changed == changed.rounded() ? 2.1 : 0.1)
     }
 
     /// The chunks of each file, or nil if it has to be read.

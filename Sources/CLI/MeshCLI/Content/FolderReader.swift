@@ -39,7 +39,7 @@ enum FolderReader {
                     if !ChunkCache.accepts(files[index], openedAs: file.descriptor) {
                         work.withLock { $0.uncacheable.append(index) }
                     }
-                    let chunks: [Manifest.Chunk] = try split(file, buffer, bar)
+                    let chunks: [Manifest.Chunk] = try split(file, using: buffer, bar: bar)
                     work.withLock { $0.chunks[index] = chunks }
                 }
             } catch { work.withLock { $0.error = error } }
@@ -56,7 +56,7 @@ enum FolderReader {
     }
 
     private static func split(
-        _ file: OpenFile, _ buffer: UnsafeMutableRawBufferPointer, _ bar: ProgressBar
+        _ file: OpenFile, using buffer: UnsafeMutableRawBufferPointer, bar: ProgressBar
     ) throws -> [Manifest.Chunk] {
         var chunks: [Manifest.Chunk] = []
         var offset: UInt64 = 0

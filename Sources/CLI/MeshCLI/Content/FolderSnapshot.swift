@@ -15,9 +15,9 @@ struct FolderSnapshot {
         /// The change time, which also moves when a copy preserves the modification time.
         let changed: Double
 
-        fileprivate init(path: String, _ status: stat) {
+        fileprivate init(path: String, stamp: FileStamp, status: stat) {
             self.path = path
-            stamp = FileStamp(status)
+            self.stamp = stamp
             size = UInt64(clamping: status.st_size)
             isExecutable = status.st_mode & S_IXUSR != 0
             changed = Double(status.st_ctim.tv_sec) + Double(status.st_ctim.tv_nsec) / 1e9
@@ -56,12 +56,14 @@ struct FolderSnapshot {
                     excluded.append(path)
                     continue
                 }
-                guard lstat("\(root)/\(path)", &status) == 0 else {
-                    throw Failure.system("read", "\(root)/\(path)")
+                let fullPath: String = "\(root)/\(path)"
+                // The stamp comes first, so that it is never newer than the change time beside it.
+                guard let stamp = FileStamp(fileAt: fullPath), lstat(fullPath, &status) == 0 else {
+                    throw Failure.system("read", fullPath)
                 }
                 switch status.st_mode & S_IFMT {
                 case S_IFDIR: folders.append(path)
-                case S_IFREG: files.append(File(path: path, status))
+                case S_IFREG: files.append(File(path: path, stamp: stamp, status: status))
                 case S_IFLNK where options.skipLinks: break
                 case S_IFLNK:
                     throw Failure(

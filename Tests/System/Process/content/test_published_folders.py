@@ -1,11 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 """Folders as designers deliver them, published and fetched as a browser would."""
 
+import hashlib
+import os
+import re
+import time
 import unicodedata
 import unittest
 from urllib.parse import quote
 
-from harness import Mesh, Sandbox, eventually
+from harness import ExitCode, Mesh, Sandbox, eventually
+
+from ..command_line.test_terminal import screen, width
 
 
 class PublishedFolders(unittest.TestCase):
@@ -78,3 +84,90 @@ class PublishedFolders(unittest.TestCase):
         self.assertEqual(self.get("app/missing.js").status, 404)
         self.assertIn("has a fallback page and this one has none", self.publish("app", files))
         self.assertEqual(self.get("app/cart/17").status, 404)
+
+
+class ChunkCache(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.sandbox = cls.enterClassContext(Sandbox())
+        cls.mesh = Mesh(cls.sandbox)
+        cls.server = cls.mesh.join("centre")
+        cls.server.start()
+
+    def prepare(self, channel, files):
+        """Write files, and let them age until their stamps can be trusted."""
+        self.channel = channel
+        self.folder = self.sandbox.path / channel
+        self.folder.mkdir()
+        self.cache = self.sandbox.path / f"{channel}-cache"
+        self.sandbox.env["XDG_CACHE_HOME"] = str(self.cache)
+        for name, data in files.items():
+            (self.folder / name).write_bytes(data)
+        time.sleep(0.15)
+
+    def publish(self):
+        """Publish at a terminal, check what is served, and return the amount that had to be read."""
+        self.shown = screen(self.server, f"content publish {self.channel} {self.folder} --keys={self.mesh.keys}")
+        self.assertRegex(self.shown, rf"{self.channel} 1\.\d+\n")
+        for file in self.folder.iterdir():
+            path = f"/content/{self.channel}/{file.name}"
+            eventually(lambda path=path, file=file: self.server.http("GET", path).body == file.read_bytes(), path, 10)
+        found = re.search(r"reading 0 B of (\S+ \S+)", self.shown)
+        return found and found[1]
+
+    def test_only_changed_files_are_read(self):
+        self.prepare("menu", {"price": b"4.50", "photo": os.urandom(500 << 10)})
+        self.assertEqual(self.publish(), "500.0 KiB")
+        self.assertIn("\rsending 0 B of 500.0 KiB (0%), rate and time left unknown", self.shown)
+        self.assertIsNone(self.publish())
+        price = self.folder / "price"
+        before = price.stat()
+        for text in (b"4.60", b"4.70"):
+            price.write_bytes(text)
+            os.utime(price, ns=(before.st_atime_ns, before.st_mtime_ns))
+            self.assertEqual(self.publish(), "4 B")
+
+    def test_a_damaged_or_unusable_cache_costs_only_time(self):
+        self.prepare("board", {"price": b"4.50"})
+        self.publish()
+        (cache,) = (self.cache / "meshctl/chunks").iterdir()
+        self.assertEqual((cache.stat().st_mode & 0o777, cache.parent.stat().st_mode & 0o777), (0o600, 0o700))
+        intact = cache.read_bytes()
+        for damaged in (intact[:-5] + bytes([intact[-5] ^ 1]) + intact[-4:], intact[:40], b""):
+            cache.write_bytes(damaged)
+            self.assertEqual(self.publish(), "4 B")
+        cache.chmod(0o666)
+        self.assertEqual(self.publish(), "4 B")
+        for number in range(40):
+            (cache.parent / f"other-{number}").touch()
+        self.assertIsNone(self.publish())
+        self.assertEqual((len(list(cache.parent.iterdir())), cache.exists()), (32, True))
+        self.sandbox.env["XDG_CACHE_HOME"] = str(self.folder / "price")
+        self.assertEqual(self.publish(), "4 B")
+
+    def test_a_wrong_entry_is_refused_by_the_server_and_forgotten(self):
+        self.prepare("till", {"price": b"4.50"})
+        self.publish()
+        (cache,) = (self.cache / "meshctl/chunks").iterdir()
+        entries = cache.read_bytes()[32:]
+        entries = entries[:-36] + bytes(32) + entries[-4:]
+        cache.write_bytes(hashlib.blake2b(b"\1" + entries, digest_size=32).digest() + entries)
+        result = self.server.ctl("content", "publish", "till", "till", "--keys=keys", check=False)
+        self.assertEqual((result.returncode, result.stdout), (ExitCode.ERROR, ""))
+        self.assertIn("till/price changed after it was hashed", result.stderr)
+        self.assertEqual(self.publish(), "4 B")
+
+
+def test_a_download_shows_its_rate_and_time_left_only_at_a_terminal(mesh):
+    centre, shop = mesh.join("centre"), mesh.join("shop", "s1")
+    centre.start()
+    shop.start(f"--mesh-seeds={centre.address}", "--content-rate=64")
+    folder = mesh.sandbox.path / "films"
+    folder.mkdir()
+    for number in range(8):
+        (folder / f"film-{number}").write_bytes(os.urandom(512 << 10))
+    assert "\x1b" not in centre.ctl("content", "publish", "films", "films", "--keys=keys").stderr
+    line = r"films 1\.2 on s1/shop: \S+ \S+ of 4\.0 MiB \(\d+%\), \S+ \S+/s, \d+[sm] left"
+    shown = eventually(lambda: re.search(line, screen(shop, "content status --watch")), "a rate")
+    assert width(re.sub(r"\x1b\[.", "", shown.string)) <= 80
+    assert " left" not in shop.ctl("content", "status", check=False).stdout
