@@ -35,18 +35,12 @@ package enum ContentSpecification {
 /// Transfer settings that may differ between servers. LAN peers belong to this server's site, and
 /// WAN peers to other sites.
 package struct ContentTuning: Sendable {
-    /// The limit on the bytes in flight from one LAN peer.
-    package var lanWindow = 4 << 20
-    /// The initial limit on the bytes in flight from one WAN peer. It grows while latency is
-    /// minimal and shrinks when responses queue, so that content hardly delays records.
-    package var wanWindow = 320 << 10
-    package var wanWindowMin = 256 << 10
-    package var wanWindowMax = 4 << 20
-    /// A link counts as saturated once latency exceeds its minimum by this much.
-    package var queueDelayMax = Duration.milliseconds(80)
-    /// The target size of one request.
-    package var lanRequestBytes = 256 << 10
-    package var wanRequestBytes = 32 << 10
+    /// The limit on the bytes in flight from one peer.
+    package var windowMax: Int = 4 << 20
+    /// The first and the lowest such limit for a WAN peer; see `RequestWindow`.
+    package var wanWindowMin: Int = 64 << 10
+    /// No chunk is added to a request that has reached this size.
+    package var requestBytesMax: Int = 256 << 10
     package var requestChunksMax = 64
     /// The number of missing chunks among which the rarest is chosen.
     package var candidatesMax = 256

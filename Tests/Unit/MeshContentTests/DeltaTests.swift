@@ -57,6 +57,21 @@ private struct Rebuild {
         #expect(isIntact && world.servers[shop].complete == [new] && world.closedLinks == 0)
     }
 
+    /// Restarts the shop when it has received two of the patch's three parts.
+    func restartBeforeLastPart() {
+        world.intercept = { message in
+            if case .getPatch(_, _, 2) = message { return nil }
+            return message
+        }
+        let link: UInt64 = world.link(0, 1)
+        world.run(steps: 30)
+        world.disconnect(link)
+        #expect(world.servers[1].store.patches.count == 1)
+        world.servers[1].exchange = ContentExchange(now: world.now)
+        world.intercept = { $0 }
+        world.wanBytes = 0
+    }
+
     func count(_ event: ContentEvent, at server: Int = 1) -> Int {
         Int(world.servers[server].exchange.counters[event])
     }
@@ -105,6 +120,77 @@ private struct Rebuild {
         rebuild.world.disconnect(link)
         rebuild.finish()
         #expect(rebuild.world.wanBytes < Rebuild.wanBytesMax)
+    }
+
+    @Test(arguments: ["intact", "torn", "changed", "extended"])
+    func `resumes after a restart from the stored parts that are intact`(file: String) throws {
+        let rebuild = try Rebuild()
+        let world: ContentWorld = rebuild.world
+        rebuild.restartBeforeLastPart()
+        world.servers[1].store.patches = world.servers[1].store.patches.mapValues { stored in
+            var bytes: [UInt8] = stored
+            if file == "torn" { bytes.removeLast() }
+            if file == "changed" { bytes[9] ^= 1 }
+            if file == "extended" { bytes += [0, 0, 0] }
+            return bytes
+        }
+        world.download(1, rebuild.new, old: rebuild.old)
+        rebuild.finish()
+        let saved: Int = file == "intact" || file == "extended" ? Delta.partBytes : 0
+        #expect(world.wanBytes < Rebuild.wanBytesMax - saved)
+        #expect(rebuild.count(.deltaWrong) == 0 && world.servers[1].store.patches.isEmpty)
+    }
+
+    @Test func `resumes under a newer release in which its chunks have other indices`() throws {
+        let rebuild = try Rebuild()
+        let world: ContentWorld = rebuild.world
+        rebuild.restartBeforeLastPart()
+        let layout: Layout = try #require(world.servers[0].store.layouts[rebuild.new])
+        let chunk = Manifest.Chunk(id: Manifest.id(of: [200]), byteCount: 1)
+        let first = Manifest.File(path: "0", isExecutable: false, chunks: [chunk])
+        let bytes: [UInt8] = Manifest(channel: "menu", files: layout.manifest.files + [first])
+            .encoded
+        let newer: Digest = Manifest.id(ofManifest: bytes)
+        try world.servers[0].store.begin(newer, bytes)
+        world.servers[0].store.chunks[newer]?[0] = [200]
+        world.offer(0, newer)
+        world.download(1, newer, old: rebuild.old)
+        world.link(0, 1)
+        world.run()
+        #expect(world.servers[1].complete == [newer] && world.servers[1].store.patches.isEmpty)
+        #expect(world.wanBytes < Rebuild.wanBytesMax - Delta.partBytes)
+    }
+
+    @Test func `ignores the stored parts of a sender that compresses differently`() throws {
+        try Sodium.start()
+        var store = MemoryContentStore()
+        var counters = Counters<ContentEvent>()
+        let name: Digest = TestMesh.bytes(1, 1)
+        let part: [UInt8] = Array(repeating: 7, count: Delta.partBytes)
+        let earlier = StoredPatch(name: name, firstPart: [1], total: 99_000)
+        earlier.append(part, index: 1, to: &store, counters: &counters)
+        let same: [UInt8] = earlier.restore(from: &store, counters: &counters)
+        let other: [UInt8] = StoredPatch(name: name, firstPart: [2], total: 99_000)
+            .restore(from: &store, counters: &counters)
+        #expect(same == part && other.isEmpty && store.patches.isEmpty)
+    }
+
+    @Test func `has its stored parts removed if it fails`() throws {
+        let rebuild = try Rebuild()
+        rebuild.restartBeforeLastPart()
+        rebuild.world.servers[1].store.chunks[rebuild.old]?[0] = nil
+        rebuild.world.download(1, rebuild.new, old: rebuild.old)
+        rebuild.finish()
+        #expect(rebuild.count(.baseLacking) == 1 && rebuild.world.servers[1].store.patches.isEmpty)
+    }
+
+    @Test func `leaves out the chunks that an abandoned download has stored`() throws {
+        let rebuild = try Rebuild()
+        let world: ContentWorld = rebuild.world
+        world.servers[1].store = world.servers[0].store
+        world.servers[1].store.chunks[rebuild.new]?[0] = nil
+        rebuild.finish()
+        #expect(world.wanBytes < 3_000)
     }
 
     @Test func `obeys the rate limit and shows progress before it is applied`() throws {
@@ -222,6 +308,26 @@ private struct Rebuild {
         #expect(counters[.deltaOverLimit] == 1)
     }
 
+    @Test func `lets one small patch go ahead between two turns`() {
+        var seeder = DeltaSeeder(cacheBytes: 1 << 20)
+        var counters = Counters<ContentEvent>()
+        let deltas: [Delta] = [100, 101, 102, 1, 2].map { (count: Int) in
+            Delta(.chunks([0..<count], base: [0..<1]), of: delta(0).manifest, base: delta(0).base)
+        }
+        var effects: [ContentExchange.Effect] = []
+        for (link, wanted) in deltas.enumerated() {
+            let request = DeltaSeeder.Request(id: 1, delta: wanted, part: 0)
+            effects += seeder.receive(
+                request, from: UInt64(link + 1), counters: &counters, now: now)
+        }
+        var order: [Int] = []
+        while case .compute(let next)? = effects.last {
+            order.append(next.chunks.count)
+            effects = seeder.computed(next, .noSaving, counters: &counters, now: now)
+        }
+        #expect(order == [100, 1, 101, 2, 102])
+    }
+
     @Test(arguments: ["finished", "disconnected", "silent", "reading"])
     func `evicts a patch only when nobody is reading it`(reader: String) {
         var cache = PatchCache(bytesMax: 60_000)
@@ -253,11 +359,60 @@ private struct Rebuild {
     @Test(arguments: [
         ("main.3f9a1c7e.chunk.js", "main.deadbeef.chunk.js"), ("app-1.9.bin", "app-1.10.bin"),
         ("index-BxK3_a9Z.js.map", "index--q-Twxyz.js.map"), ("3f9a1c/x.wasm", "77b0e2/x.wasm"),
+        ("_nuxt/B3xTk9aQ.js", "_nuxt/Dq7RLmZw.js"), ("till-v1.9.0.bin", "till-v2.0.0.bin"),
+        ("libtill.so.1", "libtill.so.2"), ("lunch.pdf", "dinner.pdf"),
     ])
-    func `pairs files whose names differ in a hash`(before: String, after: String) throws {
-        let old: Layout = try layout([before: [1], "zoo.js": [2]])
-        let new: Layout = try layout([after: [3], "zip.js": [4]])
+    func `pairs a renamed file with its previous version`(before: String, after: String) throws {
+        let old: Layout = try layout([before: [1], "zoo.js": [2], "zoo.png": [5]])
+        let new: Layout = try layout([after: [3], "zoo.js": [2], "zzz.mp4": [4]])
         #expect(DeltaPlanner.plan(from: old, to: new) == [.chunks([0..<1], base: [0..<1])])
+    }
+
+    /// Each file has one chunk of the given size.
+    private func manifest(_ sizes: [String: Int]) -> Manifest {
+        let files: [Manifest.File] = sizes.map { path, size in
+            let chunk = Manifest.Chunk(id: Digest.zero, byteCount: UInt32(size))
+            return Manifest.File(path: path, isExecutable: false, chunks: [chunk])
+        }
+        return Manifest(channel: "menu", files: files)
+    }
+
+    @Test func `pairs each of many rebuilt pages with its own previous version`() {
+        var before: [String: Int] = [:]
+        var after: [String: Int] = [:]
+        for number in 0..<900 {
+            let folder: String = "lang\(number % 30)/route\(number / 30)"
+            before["\(folder)/old\(number)/page.js"] = 1000 + number
+            after["\(folder)/new\(number)/page.js"] = 2000 - number
+        }
+        let pairing = FilePairing(from: manifest(before), to: manifest(after))
+        let found: [[Int]] = manifest(after).files.map(pairing.predecessors)
+        #expect(found == (0..<900).map { [$0] })
+    }
+
+    @Test func `pairs a file whose name says nothing with the nearest in size`() {
+        let old: Manifest = manifest([
+            "a.js": 10, "b.js": 5_000, "c.js": 9_100, "d.js": 20_000, "e.css": 9_000,
+        ])
+        let new: Manifest = manifest(["x.js": 9_000])
+        #expect(FilePairing(from: old, to: new).predecessors(of: new.files[0]) == [2, 1, 3])
+    }
+
+    @Test func `tries few patches of a new film, and still that of the script after it`() throws {
+        let new: Layout = try layout(["film.mp4": Array(0..<256), "main.js": [256]])
+        let id: Digest = Digest.zero
+        var queue = DeltaQueue(
+            (0...256).map { Delta(.chunks([$0..<($0 + 1)], base: [0..<1]), of: id, base: id) })
+        var wanted = ChunkSet()
+        wanted.insert(0..<257)
+        var tried: [Int] = []
+        queue.advance(wanted: wanted, of: new)
+        while let delta = queue.current?.delta {
+            tried += delta.chunks
+            queue.endCurrent()
+            queue.advance(wanted: wanted, of: new)
+        }
+        #expect(tried.count == 13 && tried.last == 256 && queue.reserved.members().isEmpty)
     }
 
     @Test func `follows an edit that has moved within a large file`() throws {

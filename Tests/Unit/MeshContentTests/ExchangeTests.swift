@@ -13,6 +13,7 @@ struct MemoryContentStore: ContentStore {
     var manifests: [Digest: [UInt8]] = [:]
     var layouts: [Digest: Layout] = [:]
     var chunks: [Digest: [Int: [UInt8]]] = [:]
+    var patches: [Digest: [UInt8]] = [:]
 
     func manifestBytes(_ manifest: Digest) -> [UInt8]? { manifests[manifest] }
     func layout(_ manifest: Digest) -> Layout? { layouts[manifest] }
@@ -21,6 +22,14 @@ struct MemoryContentStore: ContentStore {
 
     mutating func write(_ manifest: Digest, _ index: Int, bytes: [UInt8]) -> Bool {
         chunks[manifest, default: [:]][index] = bytes
+        return true
+    }
+
+    func patchParts(_ name: Digest) -> [UInt8]? { patches[name] }
+    mutating func removePatch(_ name: Digest) { patches[name] = nil }
+
+    mutating func appendPatchParts(_ bytes: [UInt8], to name: Digest) -> Bool {
+        patches[name, default: []] += bytes
         return true
     }
 
@@ -40,15 +49,24 @@ struct MemoryContentStore: ContentStore {
 
     /// Stores a complete release of these files, and returns the hash of its manifest.
     mutating func publish(_ files: [String: [UInt8]]) throws -> Digest {
+        let chunked: [String: [[UInt8]]] = files.mapValues { bytes in
+            var start: Int = 0
+            return Chunker.lengths(bytes).map { length in
+                defer { start += length }
+                return Array(bytes[start..<(start + length)])
+            }
+        }
+        return try publish(chunked: chunked)
+    }
+
+    mutating func publish(chunked files: [String: [[UInt8]]]) throws -> Digest {
         var list: [Manifest.File] = []
         var known: [Digest: [UInt8]] = [:]
-        for (path, bytes) in files {
-            var start = 0
-            let chunks = Chunker.lengths(bytes).map { length in
-                defer { start += length }
-                let part = Array(bytes[start..<(start + length)])
-                known[Manifest.id(of: part)] = part
-                return Manifest.Chunk(id: Manifest.id(of: part), byteCount: UInt32(length))
+        for (path, parts) in files {
+            let chunks: [Manifest.Chunk] = parts.map { part in
+                let id: Digest = Manifest.id(of: part)
+                known[id] = part
+                return Manifest.Chunk(id: id, byteCount: UInt32(part.count))
             }
             list.append(Manifest.File(path: path, isExecutable: false, chunks: chunks))
         }
@@ -81,6 +99,11 @@ final class ContentWorld {
     var intercept: (ContentMessage) -> ContentMessage? = { $0 }
     /// Whether the computations of patches never finish.
     var isComputationHung: Bool = false
+    /// The speed and one-way delay between sites. With a line, only `run(for:until:)` delivers.
+    var line: (bytesPerSecond: Double, delay: Duration)?
+    /// When each server's direction of the line has sent all that it was given.
+    private var busyUntil: [Int: Instant] = [:]
+    private var inTransit: [(at: Instant, link: UInt64, to: Int, message: ContentMessage)] = []
     private var lastLink: UInt64 = 0
     private var links: [UInt64: [Int]] = [:]
     private var queue: [(link: UInt64, to: Int, message: ContentMessage)] = []
@@ -141,6 +164,14 @@ final class ContentWorld {
                 case .send(let link, let message):
                     guard let ends = links[link] else { continue }
                     let other = ends[0] == server ? ends[1] : ends[0]
+                    if let line, site(server) != site(other) {
+                        let seconds = Double(message.encoded.count) / line.bytesPerSecond
+                        let start: Instant = max(busyUntil[server] ?? now, now)
+                        let end: Instant = start.advanced(by: .seconds(seconds))
+                        busyUntil[server] = end
+                        inTransit.append((end.advanced(by: line.delay), link, other, message))
+                        continue
+                    }
                     queue.append(
                         (link, other, servers[server].sendsCorruptData ? corrupt(message) : message)
                     )
@@ -177,22 +208,45 @@ final class ContentWorld {
         for _ in 0..<steps where idle < 400 {
             if queue.isEmpty {
                 idle += 1
-                now = now.advanced(by: .milliseconds(100))
-                for server in servers.indices {
-                    servers[server].exchange.tick(now)
-                    perform(server)
-                }
+                tick(.milliseconds(100))
                 continue
             }
             idle = 0
-            let (link, to, sent) = queue.removeFirst()
-            guard let ends = links[link], let message = intercept(sent) else { continue }
-            if site(ends[0]) != site(ends[1]) { wanBytes += message.encoded.count }
-            var store = servers[to].store
-            servers[to].exchange.receive(message.encoded, from: link, &store, now: now)
-            servers[to].store = store
-            perform(to)
+            deliverNext()
         }
+    }
+
+    /// Runs until the condition holds or the time is over, and returns whether it holds.
+    @discardableResult
+    func run(for duration: Duration, until isDone: () -> Bool = { false }) -> Bool {
+        let end: Instant = now.advanced(by: duration)
+        while now < end, !isDone() {
+            tick(.milliseconds(20))
+            for sent in inTransit where sent.at <= now {
+                queue.append((sent.link, sent.to, sent.message))
+            }
+            inTransit = inTransit.filter { $0.at > now }
+            while !queue.isEmpty { deliverNext() }
+        }
+        return isDone()
+    }
+
+    private func tick(_ step: Duration) {
+        now = now.advanced(by: step)
+        for server in servers.indices {
+            servers[server].exchange.tick(now)
+            perform(server)
+        }
+    }
+
+    private func deliverNext() {
+        let (link, to, sent) = queue.removeFirst()
+        guard let ends = links[link], let message = intercept(sent) else { return }
+        if site(ends[0]) != site(ends[1]) { wanBytes += message.encoded.count }
+        var store = servers[to].store
+        servers[to].exchange.receive(message.encoded, from: link, &store, now: now)
+        servers[to].store = store
+        perform(to)
     }
 }
 
@@ -360,6 +414,7 @@ final class ContentWorld {
         let base = ContentMessage.Base(manifest: TestMesh.bytes(2, 2), chunks: [7..<9])
         for message in [
             ContentMessage.offer(id, .complete), .offer(id, .parts([0..<3, 5..<6, 900..<4000])),
+            .offer(id, .parts([])),
             .get(7, id, .manifest(offset: 12)), .get(8, id, .chunks([1..<2], base: nil)),
             .get(9, id, .chunks([1..<2, 4..<8], base: base)), .give(7, .bytes([1, 2, 3])),
             .give(8, .patch([1, 9, 3], total: 3)), .give(9, .lack), .servesDeltas,

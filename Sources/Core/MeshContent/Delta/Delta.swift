@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import MeshCore
+internal import MeshCrypto
 
 /// Names a part of a release (the target), and the part of another release (the base) against which
 /// it is compressed. The result is the delta's patch. Both parts are limited in size, so a large
@@ -43,6 +44,32 @@ package struct Delta: Hashable, Sendable {
     /// The indices of the target's chunks; empty for a manifest.
     var chunks: [Int] {
         if case .chunks(let ranges, _) = subject { Array(ranges.joined()) } else { [] }
+    }
+
+    /// Whether the patch is likely to be computed within milliseconds.
+    var isSmall: Bool {
+        guard case .chunks(let target, let base) = subject else {
+            return subject == .manifest(offset: 0)
+        }
+        return (target + base).reduce(0) { $0 + $1.count } <= 16
+    }
+
+    /// Names the patch by the content of its target and base, whichever releases contain them.
+    func name(in source: some ContentSource) -> Digest {
+        var writer = WireWriter()
+        switch subject {
+        case .manifest(let offset):
+            writer.append(manifest)
+            writer.append(base)
+            writer.count(offset)
+        case .chunks(let target, let baseRanges):
+            for (release, ranges) in [(manifest, target), (base, baseRanges)] {
+                guard let chunks = source.layout(release)?.chunks else { continue }
+                for index in ranges.joined() { writer.append(chunks[index].id) }
+                writer.count(ranges.joined().count)
+            }
+        }
+        return Blake2b.hash(writer.bytes)
     }
 
     /// Reads and compresses megabytes, so the caller should not be serving peers meanwhile.

@@ -3,7 +3,8 @@
 internal import MeshCore
 
 /// Answers requests for patches. The host computes one patch at a time, for which the links take
-/// turns, and all requests for the same delta share the result.
+/// turns, and all requests for the same delta share the result. Between two turns one small delta
+/// may go ahead, so that a page does not wait for the films of every site.
 struct DeltaSeeder {
     struct Request {
         let id: UInt32
@@ -18,8 +19,9 @@ struct DeltaSeeder {
     private var requestedAt: Instant?
     private var waiting: [UInt64: [Request]] = [:]
     private var isComputing: Bool = false
-    /// The link whose request started the latest computation.
+    /// The link that had the latest turn.
     private var lastTurn: UInt64 = 0
+    private var mayOvertake: Bool = false
 
     init(cacheBytes: Int) { cache = PatchCache(bytesMax: cacheBytes) }
 
@@ -75,12 +77,15 @@ struct DeltaSeeder {
     }
 
     private mutating func computeNext() -> [ContentExchange.Effect] {
-        guard !isComputing,
-            let link = waiting.keys.filter({ $0 > lastTurn }).min() ?? waiting.keys.min(),
-            let request = waiting[link]?.first
-        else { return [] }
+        guard !isComputing else { return [] }
+        let sorted: [UInt64] = waiting.keys.sorted()
+        let links: [UInt64] = sorted.filter { $0 > lastTurn } + sorted.filter { $0 <= lastTurn }
+        let deltas: [Delta] = links.flatMap { waiting[$0] ?? [] }.map(\.delta)
+        guard let link = links.first, let next = deltas.first else { return [] }
+        let small: Delta? = mayOvertake ? deltas.first(where: \.isSmall) : nil
         isComputing = true
-        lastTurn = link
-        return [.compute(request.delta)]
+        mayOvertake = small == nil
+        if small == nil { lastTurn = link }
+        return [.compute(small ?? next)]
     }
 }

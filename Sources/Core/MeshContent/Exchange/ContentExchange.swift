@@ -42,7 +42,10 @@ package struct ContentExchange: Sendable {
         }
     }
 
-    package var wanBytesPerSecond: Int?
+    package var wanBytesPerSecond: Int? {
+        get { scheduler.bytesPerSecond }
+        set { scheduler.bytesPerSecond = newValue }
+    }
     /// Whether the download hours allow requesting chunks from other sites now.
     package var isWANOpen: Bool = true
     package private(set) var counters: Counters<ContentEvent> = Counters()
@@ -71,7 +74,7 @@ package struct ContentExchange: Sendable {
 
     /// Until the manifest has supplied the `layout` (list of chunks), `chunksMissing` is `Int.max`.
     package func progress(_ manifest: Digest) -> (bytes: UInt64, chunksMissing: Int)? {
-        inProgress[manifest].map { ($0.progressBytes, $0.layout == nil ? .max : $0.missing) }
+        inProgress[manifest].map { ($0.progressBytes, $0.layout == nil ? .max : $0.missingCount) }
     }
 
     /// The bytes that have arrived of each wanted release; empty outside the download hours.
@@ -81,22 +84,28 @@ package struct ContentExchange: Sendable {
 
     /// The indices of the chunks that a download still needs, in order.
     package func missing(_ manifest: Digest) -> [Range<Int>] {
-        guard let download = inProgress[manifest] else { return [] }
-        return download.chunks.indices.filter { download.chunks[$0] != .stored }.ranges
+        inProgress[manifest]?.missing.members().ranges ?? []
     }
 
     /// The missing chunks that no peer can supply; empty while a request is outstanding.
     package func unavailableChunks(_ manifest: Digest) -> [Digest] {
         guard let download = inProgress[manifest], let layout = download.layout,
-            !download.chunks.contains(.requested)
+            download.unrequested == download.missing
         else { return [] }
-        var indices: [Int] = download.chunks.indices.filter { download.chunks[$0] == .missing }
+        var chunks: ChunkSet = download.missing
         for peer in peers.values {
-            guard let offer = peer.inventory.trustedOffer(of: manifest, tuning) else { continue }
-            let unavailable: Set<Int> = peer.inventory.unavailable[manifest] ?? []
-            indices.removeAll { offer.contains($0) && !unavailable.contains($0) }
+            let supply: ChunkSet = peer.inventory.supply(of: manifest, among: chunks, tuning)
+            chunks.subtract(supply)
         }
-        return indices.map { layout.chunks[$0].id }
+        return chunks.members().map { layout.chunks[$0].id }
+    }
+
+    /// Whether a peer that offers a release is sending other data, or the rate limit holds it back.
+    func isQueued(_ manifest: Digest) -> Bool {
+        peers.values.contains { peer in
+            peer.inventory.trustedOffer(of: manifest, tuning) != nil
+                && (peer.window.isFlowing || !peer.isLAN && !scheduler.hasBudget)
+        }
     }
 
     // MARK: Links and time
@@ -132,14 +141,14 @@ package struct ContentExchange: Sendable {
     package mutating func tick(_ now: Instant) {
         deltaSeeder.tick(now)
         for link in peers.keys.sorted() {
-            for request in peers[link]?.window.removeTimedOut(at: now) ?? [] {
+            for request in peers[link]?.window.tick(now) ?? [] {
                 counters.add(.answerLate)
                 peers[link]?.isSlow = true
                 inProgress[request.manifest]?.timeOut(request.subject)
             }
             peers[link]?.inventory.expireUnavailable(at: now)
         }
-        if let wanBytesPerSecond { scheduler.refill(bytesPerSecond: wanBytesPerSecond, at: now) }
+        scheduler.refill(at: now)
         if nextAnnouncement <= now {
             nextAnnouncement = now.advanced(by: tuning.announceInterval)
             for manifest in inProgress.keys.sorted() {
@@ -181,10 +190,11 @@ package struct ContentExchange: Sendable {
     package mutating func startChunks(_ manifest: Digest, _ store: some ContentStore, now: Instant)
     {
         guard let layout = store.layout(manifest) else { return }
-        guard let download = inProgress[manifest] else { return }
-        inProgress[manifest]?.setLayout(layout, old: download.old.flatMap(store.layout)) {
+        guard var download = inProgress[manifest] else { return }
+        download.setLayout(layout, old: download.old.flatMap(store.layout)) {
             store.hasChunk(manifest, $0)
         }
+        inProgress[manifest] = download
         seeder.add(manifest, audience: download.audience, isComplete: false)
         offer(manifest, to: links(where: \.isLAN))
         if inProgress[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
@@ -196,8 +206,10 @@ package struct ContentExchange: Sendable {
         _ manifest: Digest, _ index: Int, bytes: [UInt8], store: inout some ContentStore
     ) -> Bool {
         if seeder.isComplete(manifest) { return true }
-        guard inProgress[manifest]?.chunks.indices.contains(index) == true else { return false }
-        if inProgress[manifest]?.chunks[index] == .stored { return true }
+        guard inProgress[manifest]?.layout?.chunks.indices.contains(index) == true else {
+            return false
+        }
+        if inProgress[manifest]?.missing.contains(index) == false { return true }
         let result = storeChunks(bytes, as: [index], of: manifest, store: &store)
         guard result == .stored else { return false }
         if inProgress[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
@@ -217,9 +229,7 @@ package struct ContentExchange: Sendable {
     private mutating func offer(
         _ manifest: Digest, only unannounced: [Int]? = nil, to links: [UInt64]
     ) {
-        let states: [ReleaseDownload.ChunkState] = inProgress[manifest]?.chunks ?? []
-        let chunks: [Range<Int>] = (unannounced ?? states.indices.filter { states[$0] == .stored })
-            .ranges
+        let chunks: [Range<Int>] = (unannounced ?? inProgress[manifest]?.storedChunks ?? []).ranges
         for link in links {
             guard let peer = peers[link] else { continue }
             let messages = seeder.offers(of: manifest, chunks: chunks, to: peer.certificate)
@@ -232,27 +242,7 @@ package struct ContentExchange: Sendable {
     }
 
     private mutating func sendRequests(_ now: Instant) {
-        guard !inProgress.isEmpty else { return }
-        let lanFirst: [UInt64] = links(where: \.isLAN) + links { !$0.isLAN }
-        for (manifest, var download) in inProgress.sorted(by: { $0.key < $1.key }) {
-            for link in lanFirst {
-                // Take the peer out temporarily, so that `peers` holds only the other peers.
-                guard peers[link]?.inventory.trustedOffer(of: manifest, tuning) != nil,
-                    var peer = peers.removeValue(forKey: link)
-                else { continue }
-                var messages: [ContentMessage] = []
-                if download.layout == nil {
-                    messages = scheduler.requestManifest(for: &download, from: &peer, now: now)
-                } else if peer.isLAN || isWANOpen {
-                    messages = scheduler.requestChunks(
-                        for: &download, from: &peer, others: Array(peers.values),
-                        isRateLimited: wanBytesPerSecond != nil, now: now)
-                }
-                peers[link] = peer
-                effects += messages.map { .send(link, $0) }
-            }
-            inProgress[manifest] = download
-        }
+        effects += scheduler.schedule(&inProgress, from: &peers, isWANOpen: isWANOpen, now: now)
     }
 
     private mutating func requeue(_ request: RequestWindow.Request) {
@@ -285,12 +275,17 @@ package struct ContentExchange: Sendable {
             }
             count(bytes: response.byteCount, from: link)
             switch request.subject {
-            case .manifest: receiveManifest(response, of: request.manifest, from: link, now: now)
+            case .manifest(let offset):
+                receiveManifest(response, at: offset, of: request.manifest, from: link, now: now)
             case .chunks(let indices):
                 receiveChunks(response, indices, to: request, from: link, store: &store, now: now)
             case .patch(let delta, let part):
                 scheduler.refund(request.byteCount - response.byteCount, for: delta)
                 receivePatch(response, part: part, of: delta, from: link, store: &store, now: now)
+            }
+            for delta in inProgress[request.manifest]?.deltas.takeEnded() ?? [] {
+                let name: Digest = delta.name(in: store)
+                store.removePatch(name)
             }
         case .servesDeltas: peers[link]?.hasAnnouncedDeltas = true
         case .getPatch(let id, let delta, let part):
@@ -312,11 +307,11 @@ package struct ContentExchange: Sendable {
         let manifest: Digest = delta.manifest
         guard inProgress[manifest] != nil else { return counters.add(.answerLate) }
         let target: [UInt8]? = inProgress[manifest]?.receivePatch(
-            response, part: part, of: delta, store: store, counters: &counters)
+            response, part: part, of: delta, store: &store, counters: &counters)
         guard let target else { return }
-        if case .manifest = delta.subject {
+        if case .manifest(let offset) = delta.subject {
             inProgress[manifest]?.isManifestPatched = true
-            return receiveManifest(.bytes(target), of: manifest, from: link, now: now)
+            return receiveManifest(.bytes(target), at: offset, of: manifest, from: link, now: now)
         }
         let result = storeChunks(target, as: delta.chunks, of: manifest, store: &store)
         if result == .corrupt { counters.add(.deltaWrong) }
@@ -324,11 +319,13 @@ package struct ContentExchange: Sendable {
     }
 
     private mutating func receiveManifest(
-        _ response: ContentMessage.Response, of manifest: Digest, from link: UInt64, now: Instant
+        _ response: ContentMessage.Response, at offset: Int, of manifest: Digest, from link: UInt64,
+        now: Instant
     ) {
-        guard var download = inProgress[manifest], download.layout == nil else {
-            return counters.add(.answerLate)
-        }
+        guard inProgress[manifest]?.layout == nil,
+            inProgress[manifest]?.manifestBytes.count == offset,
+            var download = inProgress.removeValue(forKey: manifest)
+        else { return counters.add(.answerLate) }
         defer { inProgress[manifest] = download }
         download.isManifestRequested = false
         guard case .bytes(let part) = response, !part.isEmpty,
@@ -358,7 +355,7 @@ package struct ContentExchange: Sendable {
         from link: UInt64, store: inout some ContentStore, now: Instant
     ) {
         let manifest: Digest = request.manifest
-        guard inProgress[manifest] != nil else { return counters.add(.answerLate) }
+        guard inProgress[manifest]?.layout != nil else { return counters.add(.answerLate) }
         peers[link]?.isSlow = false
         guard case .bytes(let bytes) = response else {
             markUnavailable(indices, of: manifest, on: link, now: now)
@@ -398,7 +395,7 @@ package struct ContentExchange: Sendable {
             rest = rest.dropFirst(chunk.count)
             guard Manifest.id(of: chunk) == chunks[index].id else { return .corrupt }
             // A patch may include stored chunks, whose files can be hard links into other releases.
-            if inProgress[manifest]?.chunks[index] == .stored { continue }
+            if inProgress[manifest]?.missing.contains(index) == false { continue }
             guard store.write(manifest, index, bytes: chunk) else { return .unwritable }
             inProgress[manifest]?.markStored(index)
         }

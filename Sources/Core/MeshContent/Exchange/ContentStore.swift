@@ -19,6 +19,11 @@ package protocol ContentStore: ContentSource {
     func hasChunk(_ manifest: Digest, _ index: Int) -> Bool
     /// Stores a chunk that the caller has verified, and returns whether that succeeded.
     mutating func write(_ manifest: Digest, _ index: Int, bytes: [UInt8]) -> Bool
+    /// Returns all that was appended under a name, or nil. A crash may have torn the end.
+    func patchParts(_ name: Digest) -> [UInt8]?
+    /// Returns whether that succeeded. The store limits the number and age of unfinished patches.
+    mutating func appendPatchParts(_ bytes: [UInt8], to name: Digest) -> Bool
+    mutating func removePatch(_ name: Digest)
 }
 
 extension ContentSource {

@@ -18,13 +18,15 @@ struct PeerInventory {
     /// Represents the manifest among the chunk indices in `unavailable`.
     static let manifestIndex: Int = -1
     private static let offersMax: Int = 1024
-    /// The limit on partial offers of releases that are not being downloaded. A few are kept,
+    /// The limit on partial offers of releases that are not being downloaded. The latest are kept,
     /// because an offer can arrive before the record that announces its release.
     private static let unwantedPartsMax: Int = 16
 
     private(set) var offers: [Digest: Offer] = [:]
     /// The chunks that the peer offered but did not have. They are not requested until `retryAt`.
     private(set) var unavailable: [Digest: Set<Int>] = [:]
+    /// The releases that are offered in part, oldest first.
+    private var partial: [Digest] = []
     private var retryAt: Instant?
     private var corruptResponses: [Digest: Int] = [:]
 
@@ -33,7 +35,16 @@ struct PeerInventory {
         corruptResponses[manifest, default: 0] < tuning.corruptResponsesMax ? offers[manifest] : nil
     }
 
-    /// - Returns: false if the offer exceeds a limit.
+    /// Returns those of the chunks that the peer can be asked for.
+    func supply(of manifest: Digest, among chunks: ChunkSet, _ tuning: ContentTuning) -> ChunkSet {
+        guard let offer = trustedOffer(of: manifest, tuning) else { return ChunkSet() }
+        var supply: ChunkSet = chunks
+        if case .parts(let offered) = offer { supply.formIntersection(offered) }
+        for index in unavailable[manifest] ?? [] { supply.remove(index) }
+        return supply
+    }
+
+    /// - Returns: false if the offer exceeds a limit, or has displaced an older one.
     mutating func add(
         _ offer: ContentMessage.Offer, of manifest: Digest, wanted: [Digest: ReleaseDownload]
     )
@@ -51,14 +62,15 @@ struct PeerInventory {
             offers[manifest] = .complete
             return true
         }
-        let unwantedParts: Int = offers.count { !$0.value.isComplete && wanted[$0.key] == nil }
         let count: Int = wanted[manifest]?.layout?.chunks.count ?? ContentSpecification.chunksMax
-        guard wanted[manifest] != nil || unwantedParts < Self.unwantedPartsMax,
-            ranges.allSatisfy({ $0.upperBound <= count })
-        else { return false }
+        guard ranges.allSatisfy({ $0.upperBound <= count }) else { return false }
         for range in ranges { indices.insert(range) }
-        offers[manifest] = .parts(indices)
-        return true
+        guard offers.updateValue(.parts(indices), forKey: manifest) == nil else { return true }
+        partial = partial.filter { $0 != manifest && offers[$0]?.isComplete == false } + [manifest]
+        // No message withdraws the offer of an abandoned download.
+        let displaced = partial.filter { wanted[$0] == nil }.dropLast(Self.unwantedPartsMax)
+        for old in displaced { offers[old] = nil }
+        return displaced.isEmpty
     }
 
     mutating func recordCorruption(of manifest: Digest) {

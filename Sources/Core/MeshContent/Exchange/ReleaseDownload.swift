@@ -4,12 +4,6 @@ internal import MeshCore
 
 /// The state of one release's download: first its manifest, then each of its chunks.
 struct ReleaseDownload {
-    enum ChunkState: UInt8 {
-        case missing
-        case requested
-        case stored
-    }
-
     let manifest: Digest
     let audience: Audience
     let manifestByteCount: Int
@@ -18,8 +12,13 @@ struct ReleaseDownload {
     var manifestBytes: [UInt8] = []
     var isManifestRequested = false
     var layout: Layout?
-    var chunks: [ChunkState] = []
-    var missing = 0
+    /// The chunks that are not stored.
+    private(set) var missing: ChunkSet = ChunkSet()
+    private(set) var missingCount: Int = 0
+    /// The missing chunks for which no request is outstanding.
+    private(set) var unrequested: ChunkSet = ChunkSet()
+    /// The serial number of its latest request. The download with the lowest has the next turn.
+    var lastTurn: UInt64 = 0
     /// The index at which the search for missing chunks resumes.
     var cursor = 0
     /// The deltas of the manifest, and once the layout is known those of the chunks.
@@ -39,13 +38,14 @@ struct ReleaseDownload {
         deltas = DeltaQueue(offsets.map { Delta(.manifest(offset: $0), of: manifest, base: old) })
     }
 
-    var isComplete: Bool { layout != nil && missing == 0 }
+    var isComplete: Bool { layout != nil && missingCount == 0 }
+    var storedChunks: [Int] { layout?.chunks.indices.filter { !missing.contains($0) } ?? [] }
 
     /// The stored bytes and a share of the arriving patch's target, so that a long patch on a slow
     /// link does not look like a stall.
     var progressBytes: UInt64 {
         guard let layout, let patch = deltas.current else { return storedBytes }
-        let awaited: Int = layout.byteCount(of: patch.delta.chunks.filter { chunks[$0] != .stored })
+        let awaited: Int = layout.byteCount(of: patch.delta.chunks.filter(missing.contains))
         return storedBytes + UInt64(patch.receivedShare(of: awaited))
     }
 
@@ -57,99 +57,82 @@ struct ReleaseDownload {
 
     mutating func setLayout(_ layout: Layout, old oldLayout: Layout?, isStored: (Int) -> Bool) {
         self.layout = layout
-        chunks = layout.chunks.indices.map { isStored($0) ? .stored : .missing }
-        missing = chunks.count { $0 != .stored }
-        storedBytes = zip(layout.chunks, chunks).reduce(0) {
-            $0 + ($1.1 == .stored ? UInt64($1.0.byteCount) : 0)
-        }
+        let lacking: [Int] = layout.chunks.indices.filter { !isStored($0) }
+        missing = ChunkSet()
+        for chunk in lacking { missing.insert(chunk) }
+        missingCount = lacking.count
+        unrequested = missing
+        storedBytes = UInt64(layout.byteCount(of: storedChunks))
         deltas = DeltaQueue()
-        guard missing > 0, let old, let oldLayout else { return }
+        guard missingCount > 0, let old, let oldLayout else { return }
         let plan: [Delta.Subject] = DeltaPlanner.plan(from: oldLayout, to: layout)
         deltas = DeltaQueue(plan.map { Delta($0, of: manifest, base: old) })
     }
 
-    /// Starts the delta that continues the manifest, if there is one and none is under way.
-    mutating func advanceManifestDeltas() {
-        let offset: Int = manifestBytes.count
-        let needed: Int = min(manifestByteCount - offset, Delta.targetBytesMax)
-        deltas.advance { $0.subject == .manifest(offset: offset) ? needed : 0 }
-    }
-
     /// Takes a part of a patch. After the last one it returns the unverified target.
     mutating func receivePatch(
-        _ response: ContentMessage.Response, part: Int, of delta: Delta, store: some ContentSource,
-        counters: inout Counters<ContentEvent>
+        _ response: ContentMessage.Response, part: Int, of delta: Delta,
+        store: inout some ContentStore, counters: inout Counters<ContentEvent>
     ) -> [UInt8]? {
-        guard var download = deltas.current, download.delta == delta else {
+        guard deltas.current?.delta == delta, let bytesMax = deltas.current?.bytesMax else {
             counters.add(.answerLate)
             return nil
         }
-        switch download.receive(response, part: part) {
-        case .incomplete: deltas.current = download
-        case .failed(let event):
+        switch deltas.current?.receive(response, part: part, store: &store, counters: &counters) {
+        case .incomplete?, nil: break
+        case .failed(let event)?:
             counters.add(event)
             deltas.endCurrent()
-        case .complete(let patch):
+        case .complete(let patch)?:
             deltas.endCurrent()
             guard let base = delta.readBase(from: store) else {
                 counters.add(.baseLacking)
                 return nil
             }
-            let size: Int = layout?.byteCount(of: delta.chunks) ?? download.bytesMax
-            if let target = DeltaCodec.apply(patch, to: base, byteCount: size) { return target }
+            if let target = DeltaCodec.apply(patch, to: base, byteCount: bytesMax) {
+                deltas.recordSuccess()
+                return target
+            }
             counters.add(.deltaWrong)
         }
         return nil
     }
 
     mutating func markStored(_ chunk: Int) {
-        guard chunks[chunk] != .stored, let layout else { return }
-        chunks[chunk] = .stored
-        missing -= 1
+        guard missing.contains(chunk), let layout else { return }
+        missing.remove(chunk)
+        unrequested.remove(chunk)
+        missingCount -= 1
         storedBytes += UInt64(layout.chunks[chunk].byteCount)
         unannounced.append(chunk)
+        if isComplete { deltas.endCurrent() }
     }
 
     /// Chooses the chunks of the next request to a peer, rarest first, and marks them as requested.
     ///
     /// - Parameters:
+    ///   - available: the unrequested chunks that the peer may be asked for.
     ///   - bytesMax: no chunk is added once the request has reached this size.
-    ///   - has: whether the peer has a chunk.
-    ///   - hasNearerSource: whether a nearer peer has it, and will be asked instead.
-    ///   - holders: how many other peers have it.
+    ///   - holders: how many peers have a chunk.
     mutating func next(
-        _ tuning: ContentTuning, bytes bytesMax: Int, has: (Int) -> Bool,
-        hasNearerSource: (Int) -> Bool,
-        holders: (Int) -> Int
+        among available: ChunkSet, bytesMax: Int, _ tuning: ContentTuning, holders: (Int) -> Int
     ) -> [Int]? {
-        guard let layout, missing > 0 else { return nil }
-        var candidates: [Int] = []
-        var visited = 0
-        var index = cursor
-        while visited < chunks.count, candidates.count < tuning.candidatesMax {
-            if index >= chunks.count { index = 0 }
-            if chunks[index] == .missing, has(index), !hasNearerSource(index) {
-                candidates.append(index)
-            }
-            index += 1
-            visited += 1
-        }
-        guard let rarest = candidates.map(holders).min(),
-            let first = candidates.first(where: { holders($0) == rarest })
+        var candidates: [Int] = available.members(from: cursor, limit: tuning.candidatesMax)
+        candidates += available.members(limit: tuning.candidatesMax - candidates.count)
+        let counts: [Int] = candidates.map(holders)
+        guard let layout, let rarest = counts.min(), let position = counts.firstIndex(of: rarest)
         else { return nil }
         var indices: [Int] = []
-        var bytes = 0
-        var chunk = first
+        var bytes: Int = 0
+        cursor = candidates[position]
         // Request consecutive chunks, because they are adjacent on disk.
-        while chunk < chunks.count, chunks[chunk] == .missing, has(chunk), !hasNearerSource(chunk),
-            indices.count < tuning.requestChunksMax, bytes < bytesMax
-        {
-            indices.append(chunk)
-            bytes += Int(layout.chunks[chunk].byteCount)
-            chunks[chunk] = .requested
-            chunk += 1
-        }
-        cursor = chunk
+        repeat {
+            indices.append(cursor)
+            bytes += Int(layout.chunks[cursor].byteCount)
+            unrequested.remove(cursor)
+            cursor += 1
+        } while available.contains(cursor) && indices.count < tuning.requestChunksMax
+            && bytes < bytesMax
         return indices
     }
 
@@ -172,10 +155,7 @@ struct ReleaseDownload {
     }
 
     private mutating func requeue(chunks indices: [Int]) {
-        for chunk in indices
-        where chunks.indices.contains(chunk) && chunks[chunk] == .requested {
-            chunks[chunk] = .missing
-        }
+        for chunk in indices where missing.contains(chunk) { unrequested.insert(chunk) }
         cursor = min(cursor, indices.min() ?? cursor)
     }
 }

@@ -3,12 +3,17 @@
 internal import MeshCore
 internal import MeshTrust
 
-/// Chooses what to request from a peer in a content download: the manifest, then the rarest chunks.
-/// WAN peers are asked only for chunks that no responsive LAN peer offers, within the rate limit.
-/// They are asked for patches where the download has a delta.
+/// Chooses what to request from peers. Downloads take turns, request by request, and each asks for
+/// its manifest and then for the rarest chunks. WAN peers are asked only for chunks that no
+/// responsive LAN peer offers, within the rate limit, and for patches where there is a delta.
 struct RequestScheduler {
+    private typealias Peer = ContentExchange.Peer
+    private typealias Choice = (subject: RequestWindow.Request.Subject, byteCount: Int)
+
+    /// The rate limit for all WAN links together.
+    var bytesPerSecond: Int?
     private let tuning: ContentTuning
-    private var lastID: UInt32 = 0
+    private var lastTurn: UInt64 = 0
     /// The bytes that may be requested over the WAN now: a token bucket with a one-second burst.
     private var budget: Int = 0
     private var refilledAt: Instant
@@ -18,8 +23,12 @@ struct RequestScheduler {
         refilledAt = now
     }
 
-    mutating func refill(bytesPerSecond rate: Int, at now: Instant) {
-        budget = min(budget + Int(Double(rate) * min(now.since(refilledAt).seconds, 1)), rate)
+    var hasBudget: Bool { bytesPerSecond == nil || budget > 0 }
+
+    mutating func refill(at now: Instant) {
+        let rate: Int = bytesPerSecond ?? 0
+        budget += Int(Double(rate) * min(now.since(refilledAt).seconds, 1))
+        budget = bytesPerSecond.map { min(budget, $0) } ?? 0
         refilledAt = now
     }
 
@@ -28,98 +37,109 @@ struct RequestScheduler {
         if case .chunks = delta.subject { budget += bytes }
     }
 
-    mutating func requestManifest(
-        for fetch: inout ReleaseDownload, from peer: inout ContentExchange.Peer, now: Instant
-    ) -> [ContentMessage] {
-        guard !fetch.isManifestRequested,
-            peer.inventory.unavailable[fetch.manifest]?.contains(PeerInventory.manifestIndex)
-                != true
-        else { return [] }
-        if peer.servesDeltas(of: fetch.manifest) {
-            fetch.advanceManifestDeltas()
-            if fetch.deltas.current != nil {
-                return requestPatch(for: &fetch, from: &peer, isRateLimited: false, now: now)
-            }
+    /// Makes requests until the windows are full, the budget is spent or nothing is left to ask.
+    mutating func schedule(
+        _ downloads: inout [Digest: ReleaseDownload],
+        from peers: inout [UInt64: ContentExchange.Peer], isWANOpen: Bool, now: Instant
+    ) -> [ContentExchange.Effect] {
+        var effects: [ContentExchange.Effect] = []
+        var queue: [Digest] = downloads.values
+            .sorted { ($0.lastTurn, $0.manifest) < ($1.lastTurn, $1.manifest) }.map(\.manifest)
+        while !queue.isEmpty {
+            let manifest: Digest = queue.removeFirst()
+            // The download is taken out, so that changing it does not copy its arrays.
+            guard var download = downloads.removeValue(forKey: manifest) else { continue }
+            defer { downloads[manifest] = download }
+            guard let (link, choice) = choose(for: &download, among: peers, isWANOpen: isWANOpen)
+            else { continue }
+            lastTurn += 1
+            download.lastTurn = lastTurn
+            queue.append(manifest)
+            if download.layout != nil, peers[link]?.isLAN == false { budget -= choice.byteCount }
+            let id = UInt32(truncatingIfNeeded: lastTurn)
+            let request = RequestWindow.Request(
+                manifest: manifest, subject: choice.subject, byteCount: choice.byteCount,
+                sentAt: now)
+            peers[link]?.window.add(request, id: id)
+            effects.append(.send(link, Self.message(for: request, id: id)))
         }
-        if fetch.deltas.current?.isAwaitingResponse == true { return [] }
-        fetch.deltas = DeltaQueue()
-        fetch.isManifestRequested = true
-        let id: UInt32 = register(
-            .init(manifest: fetch.manifest, subject: .manifest, byteCount: 0, sentAt: now), &peer)
-        return [.get(id, fetch.manifest, .manifest(offset: fetch.manifestBytes.count))]
+        return effects
     }
 
-    /// Requests patches and chunks until the peer's window is full or the budget is spent.
-    mutating func requestChunks(
-        for fetch: inout ReleaseDownload, from peer: inout ContentExchange.Peer,
-        others: [ContentExchange.Peer], isRateLimited: Bool, now: Instant
-    ) -> [ContentMessage] {
-        let manifest: Digest = fetch.manifest
-        guard let layout = fetch.layout, let offer = peer.inventory.offers[manifest] else {
-            return []
+    /// Chooses a download's next request and its link, a LAN link if possible.
+    private func choose(
+        for download: inout ReleaseDownload, among peers: [UInt64: Peer], isWANOpen: Bool
+    ) -> (UInt64, Choice)? {
+        let manifest: Digest = download.manifest
+        let sources: [(key: UInt64, value: Peer)] =
+            peers.filter { $0.value.inventory.trustedOffer(of: manifest, tuning) != nil }
+            .sorted { $0.value.isLAN == $1.value.isLAN ? $0.key < $1.key : $0.value.isLAN }
+        for (link, peer) in sources where peer.window.isOpen(to: manifest) {
+            var choice: Choice?
+            if download.layout == nil {
+                choice = chooseManifest(for: &download, from: peer)
+            } else if peer.isLAN || isWANOpen && hasBudget {
+                choice = chooseChunks(for: &download, from: peer, sources: sources.map { $0.value })
+            }
+            if let choice { return (link, choice) }
         }
-        let unavailable: Set<Int> = peer.inventory.unavailable[manifest] ?? []
-        let otherOffers = others.compactMap { $0.inventory.offers[manifest] }
-        let nearerOffers = others.filter {
-            !peer.isLAN && $0.isLAN && !$0.isSlow && $0.inventory.unavailable[manifest] == nil
-        }.compactMap { $0.inventory.trustedOffer(of: manifest, tuning) }
-        let hasNearerSource: (Int) -> Bool = { index in
-            nearerOffers.contains { $0.contains(index) }
+        return nil
+    }
+
+    private func chooseManifest(for download: inout ReleaseDownload, from peer: Peer) -> Choice? {
+        let unavailable: Set<Int> = peer.inventory.unavailable[download.manifest] ?? []
+        guard !download.isManifestRequested, !unavailable.contains(PeerInventory.manifestIndex)
+        else { return nil }
+        let offset: Int = download.manifestBytes.count
+        let bytesLeft: Int = download.manifestByteCount - offset
+        if peer.servesDeltas(of: download.manifest) {
+            download.deltas.advance(manifestOffset: offset, bytesLeft: bytesLeft)
+            if download.deltas.current != nil { return choosePart(for: &download, from: peer) }
         }
-        var messages: [ContentMessage] = []
-        var reserved: Set<Int> = []
+        if download.deltas.current?.isAwaitingResponse == true { return nil }
+        download.deltas.endCurrent()
+        download.isManifestRequested = true
+        return (.manifest(offset: offset), min(bytesLeft, ContentSeeder.manifestPartBytes))
+    }
+
+    private func chooseChunks(for download: inout ReleaseDownload, from peer: Peer, sources: [Peer])
+        -> Choice?
+    {
+        let manifest: Digest = download.manifest
+        guard let layout = download.layout else { return nil }
+        var wanted: ChunkSet = download.unrequested
+        for other in sources where other.isLAN && !peer.isLAN {
+            guard !other.isSlow, other.inventory.unavailable[manifest] == nil else { continue }
+            let nearer: ChunkSet = other.inventory.supply(of: manifest, among: wanted, tuning)
+            wanted.subtract(nearer)
+        }
         if peer.servesDeltas(of: manifest) {
-            fetch.deltas.advance { [states = fetch.chunks] delta in
-                layout.byteCount(
-                    of: delta.chunks.filter { states[$0] == .missing && !hasNearerSource($0) })
-            }
-            reserved = fetch.deltas.reserved
-            messages = requestPatch(
-                for: &fetch, from: &peer, isRateLimited: isRateLimited, now: now)
+            download.deltas.advance(wanted: wanted, of: layout)
+            if let part = choosePart(for: &download, from: peer) { return part }
+            wanted.subtract(download.deltas.reserved)
         }
-        // The search would otherwise pass over all reserved chunks after each part of a patch.
-        guard fetch.missing > reserved.count else { return messages }
-        while peer.window.isOpen, peer.isLAN || !isRateLimited || budget > 0 {
-            let next: [Int]? = fetch.next(
-                tuning, bytes: peer.isLAN ? tuning.lanRequestBytes : tuning.wanRequestBytes,
-                has: { offer.contains($0) && !unavailable.contains($0) && !reserved.contains($0) },
-                hasNearerSource: hasNearerSource,
-                holders: { index in otherOffers.count { $0.contains(index) } })
-            guard let chunks = next, !chunks.isEmpty else { break }
-            let request = RequestWindow.Request(
-                manifest: manifest, subject: .chunks(chunks),
-                byteCount: layout.byteCount(of: chunks), sentAt: now)
-            if !peer.isLAN { budget -= request.byteCount }
-            let id: UInt32 = register(request, &peer)
-            messages.append(.get(id, manifest, .chunks(chunks.ranges, base: nil)))
-        }
-        return messages
+        let available: ChunkSet = peer.inventory.supply(of: manifest, among: wanted, tuning)
+        let offers: [PeerInventory.Offer] = sources.compactMap { $0.inventory.offers[manifest] }
+        let allowance: Int = peer.isLAN || bytesPerSecond == nil ? .max : budget
+        let chunks: [Int]? = download.next(
+            among: available, bytesMax: min(peer.window.requestBytes, allowance), tuning,
+            holders: { index in offers.count { $0.contains(index) } })
+        guard let chunks else { return nil }
+        return (.chunks(chunks), layout.byteCount(of: chunks))
     }
 
-    private mutating func requestPatch(
-        for fetch: inout ReleaseDownload, from peer: inout ContentExchange.Peer,
-        isRateLimited: Bool, now: Instant
-    ) -> [ContentMessage] {
-        guard let delta = fetch.deltas.current?.delta else { return [] }
-        var messages: [ContentMessage] = []
-        while peer.window.isOpen, !isRateLimited || budget > 0,
-            let part = fetch.deltas.current?.nextPart(from: peer.certificate.node)
-        {
-            let request = RequestWindow.Request(
-                manifest: fetch.manifest, subject: .patch(delta, part: part.index),
-                byteCount: part.byteCount, sentAt: now)
-            if isRateLimited { budget -= request.byteCount }
-            messages.append(.getPatch(register(request, &peer), delta, part: part.index))
-        }
-        return messages
+    private func choosePart(for download: inout ReleaseDownload, from peer: Peer) -> Choice? {
+        guard let delta = download.deltas.current?.delta,
+            let part = download.deltas.current?.nextPart(from: peer.certificate.node)
+        else { return nil }
+        return (.patch(delta, part: part.index), part.byteCount)
     }
 
-    /// Adds a request to the peer's window, and returns its number.
-    private mutating func register(
-        _ request: RequestWindow.Request, _ peer: inout ContentExchange.Peer
-    ) -> UInt32 {
-        lastID &+= 1
-        peer.window.add(request, id: lastID)
-        return lastID
+    private static func message(for request: RequestWindow.Request, id: UInt32) -> ContentMessage {
+        switch request.subject {
+        case .manifest(let offset): .get(id, request.manifest, .manifest(offset: offset))
+        case .chunks(let chunks): .get(id, request.manifest, .chunks(chunks.ranges, base: nil))
+        case .patch(let delta, let part): .getPatch(id, delta, part: part)
+        }
     }
 }

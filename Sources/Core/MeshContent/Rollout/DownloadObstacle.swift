@@ -8,6 +8,8 @@ package enum DownloadObstacle: Equatable, Sendable, CustomStringConvertible {
     case outsideHours
     case notOffered
     case chunksUnavailable(count: Int, first: Digest)
+    /// Other downloads, a slow link or the rate limit delay the next response.
+    case queued
     /// A peer offers the data, but its responses do not arrive.
     case unanswered
 
@@ -21,6 +23,8 @@ package enum DownloadObstacle: Equatable, Sendable, CustomStringConvertible {
             self = .outsideHours
         } else if let first = unavailable.first {
             self = .chunksUnavailable(count: unavailable.count, first: first)
+        } else if exchange.isQueued(manifest) {
+            self = .queued
         } else {
             self = sources.isEmpty ? .notOffered : .unanswered
         }
@@ -34,6 +38,7 @@ package enum DownloadObstacle: Equatable, Sendable, CustomStringConvertible {
             "waiting: no connected server offers this release; check the gateway's status"
         case .chunksUnavailable(let count, let first):
             "incomplete: no connected server has \(count) of the chunks (first: \("\(first)".prefix(16))); check the link, or publish the files again"
+        case .queued: "waiting: the link is busy, or content.rate allows no more for now"
         case .unanswered: "waiting: the servers that offer this release are not sending it"
         }
     }

@@ -9,6 +9,8 @@ struct DownloadMeter {
     private(set) var bytesPerSecond = 0.0
     private(set) var stall: String?
     private var last: (at: Instant, bytes: UInt64)?
+    /// The bytes as of the last sample, including those of the manifest.
+    private var arrivedBytes: UInt64 = 0
     /// When bytes last arrived, or the download began.
     private var advancedAt: Instant?
 
@@ -26,13 +28,16 @@ struct DownloadMeter {
         last = (now, bytes)
         let received = bytes - min(bytes, previous.bytes)
         bytesPerSecond = (bytesPerSecond + Double(received) / elapsed) / 2
-        guard received == 0 else {
+        let arrivedBefore: UInt64 = arrivedBytes
+        arrivedBytes = exchange.downloads[manifest] ?? 0
+        guard received == 0, arrivedBytes <= arrivedBefore else {
             (stall, advancedAt) = (nil, now)
             return
         }
         let obstacle = DownloadObstacle(manifest, in: exchange)
         // Each change of the reason writes a status record, so a short pause is not reported.
-        let threshold: Duration = obstacle == .unanswered ? .seconds(30) : .seconds(2)
+        let isPause: Bool = obstacle == .unanswered || obstacle == .queued
+        let threshold: Duration = isPause ? .seconds(30) : .seconds(2)
         stall = now.since(advancedAt ?? now) >= threshold ? obstacle.description : nil
     }
 }
