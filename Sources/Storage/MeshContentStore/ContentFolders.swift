@@ -34,7 +34,7 @@ struct ContentFolders {
         }
     }
 
-    private func attempt(_ operation: String, at path: String, _ work: () throws -> Void) {
+    func attempt(_ operation: String, at path: String, _ work: () throws -> Void) {
         do { try work() } catch {
             let isAbsent: Bool = access(path, F_OK) != 0 && (errno == ENOENT || errno == ENOTDIR)
             if !isAbsent { report(operation, error) }

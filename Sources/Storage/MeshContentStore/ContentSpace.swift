@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import FoundationEssentials
 internal import Glibc
 package import MeshContent
 package import MeshCore
@@ -12,74 +11,103 @@ package struct ContentSpace {
     package init(_ store: DiskContentStore) { self.store = store }
 
     /// How many more bytes must be free before a release can be stored; 0 if it fits.
-    package func shortfall(of manifest: Manifest, id: Digest) -> UInt64 {
-        guard store.trees[id] == nil, let (needed, free) = demand(of: manifest, id: id) else {
-            return 0
-        }
+    func shortfall(of layout: Layout) -> UInt64 {
+        guard let (needed, free) = demand(of: layout) else { return 0 }
         return (needed &+ store.reserve) - min(needed &+ store.reserve, free)
     }
 
     /// The bytes still to be written for this release and all unfinished ones, and the free bytes.
+    /// Spare trees count as free, because their data is either taken over or can be removed.
     /// Returns nil if `statvfs` fails.
-    func demand(of manifest: Manifest, id: Digest) -> (needed: UInt64, free: UInt64)? {
-        var needed = manifest.files.reduce(0 as UInt64) {
-            $0 + (store.filesByHash[DiskContentStore.contentHash(of: $1)] == nil ? $1.byteCount : 0)
+    func demand(of layout: Layout) -> (needed: UInt64, free: UInt64)? {
+        guard let freeBytes else { return nil }
+        var linkable: Set<Digest> = []
+        for tree in store.trees.values where tree.isComplete {
+            for index in tree.layout.fileHashes.indices {
+                linkable.insert(tree.layout.key(ofFile: index))
+            }
         }
-        needed -= min(needed, allocated("\(store.root)/\(manifest.channel)/trees/\(id).part"))
-        for other in store.trees.values where !other.isComplete {
-            let all = other.layout.manifest.byteCount
-            needed += all - min(all, allocated(other.path))
+        var needed: UInt64 = unwrittenBytes
+        for (index, file) in layout.manifest.files.enumerated()
+        where !linkable.contains(layout.key(ofFile: index)) {
+            needed += file.byteCount
         }
-        var system = statvfs()
-        guard statvfs(store.root, &system) == 0 else { return nil }
-        return (needed, UInt64(system.f_bavail) * UInt64(system.f_frsize))
+        return (needed, freeBytes + Self.freed(byRemovingFolders: sparePaths))
     }
+
+    /// Whether the trees that are being written need more space than is free.
+    var isOvercommitted: Bool { unwrittenBytes &+ store.reserve > freeBytes ?? .max }
 
     /// The bytes that each release's directory frees if they are removed in this order. A file
     /// frees nothing until its last hard link is removed.
     ///
-    /// - Parameter incoming: a release about to be stored. Files that it shares free nothing.
-    package func freed(byRemoving manifests: [Digest], before incoming: Manifest? = nil) -> [UInt64]
-    {
-        let reused = Set((incoming?.files ?? []).map { DiskContentStore.contentHash(of: $0) })
+    /// - Parameter incoming: a release about to be stored. Files that it shares free nothing, and
+    ///   the spare trees give way to it.
+    package func freed(byRemoving manifests: [Digest], before incoming: Layout? = nil) -> [UInt64] {
+        var reused: [Digest: Int] = [:]
         var removedLinks: [ino_t: Int] = [:]
+        if let incoming {
+            reused = incoming.filesByKey()
+            for path in sparePaths {
+                TreeFile.forEach(in: path) { removedLinks[$1.st_ino, default: 0] += 1 }
+            }
+        }
         return manifests.map { manifest -> UInt64 in
             guard let tree = store.trees[manifest] else { return 0 }
             var total: UInt64 = 0
-            for file in tree.layout.manifest.files
-            where !reused.contains(DiskContentStore.contentHash(of: file)) {
+            for index in tree.layout.fileHashes.indices
+            where reused[tree.layout.key(ofFile: index)] == nil {
                 var status = stat()
-                guard lstat("\(tree.path)/\(file.path)", &status) == 0 else { continue }
-                removedLinks[status.st_ino, default: 0] += 1
-                if removedLinks[status.st_ino] == Int(status.st_nlink) {
-                    total += Self.size(status)
-                }
+                guard lstat(tree.filePath(index), &status) == 0 else { continue }
+                total += Self.freed(byUnlinking: status, removedLinks: &removedLinks)
             }
             return total
         }
     }
 
     /// The shortest prefix of `candidates` whose removal makes a release fit; empty if none does.
-    package func evictions(
-        for manifest: Manifest, id: Digest, among candidates: [Digest]
-    ) -> [Digest] {
-        var missing = shortfall(of: manifest, id: id)
+    package func evictions(for layout: Layout, among candidates: [Digest]) -> [Digest] {
+        var missing = shortfall(of: layout)
         guard missing > 0 else { return [] }
-        for (index, bytes) in freed(byRemoving: candidates, before: manifest).enumerated() {
+        for (index, bytes) in freed(byRemoving: candidates, before: layout).enumerated() {
             missing -= min(missing, bytes)
             if missing == 0 { return Array(candidates[...index]) }
         }
         return []
     }
 
-    private func allocated(_ path: String) -> UInt64 {
+    static func freed(byRemovingFolders paths: [String]) -> UInt64 {
         var total: UInt64 = 0
-        // A folder that is removed meanwhile takes no space.
-        for name in (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? [] {
-            var status = stat()
-            guard lstat("\(path)/\(name)", &status) == 0 else { continue }
-            if status.st_mode & S_IFMT == S_IFREG { total += Self.size(status) }
-            if status.st_mode & S_IFMT == S_IFDIR { total += allocated("\(path)/\(name)") }
+        var removedLinks: [ino_t: Int] = [:]
+        for path in paths {
+            TreeFile.forEach(in: path) {
+                total += freed(byUnlinking: $1, removedLinks: &removedLinks)
+            }
+        }
+        return total
+    }
+
+    private static func freed(byUnlinking status: stat, removedLinks: inout [ino_t: Int]) -> UInt64
+    {
+        removedLinks[status.st_ino, default: 0] += 1
+        return removedLinks[status.st_ino] == Int(status.st_nlink) ? size(status) : 0
+    }
+
+    private var sparePaths: [String] { SpareTree.all(in: store).map(\.path) }
+
+    private var freeBytes: UInt64? {
+        var system = statvfs()
+        guard statvfs(store.root, &system) == 0 else { return nil }
+        return UInt64(system.f_bavail) * UInt64(system.f_frsize)
+    }
+
+    /// What the trees that are being written have yet to allocate.
+    private var unwrittenBytes: UInt64 {
+        var total: UInt64 = 0
+        for tree in store.trees.values where !tree.isComplete {
+            var rest: UInt64 = tree.layout.manifest.byteCount
+            TreeFile.forEach(in: tree.path) { rest -= min(rest, Self.size($1)) }
+            total += rest
         }
         return total
     }

@@ -2,31 +2,7 @@
 
 internal import Glibc
 package import MeshContent
-
-/// The metadata that changes whenever a file does.
-///
-/// No program can set the change time, so it reveals a write even if the modification time was
-/// reset. It also moves when a hard link is added or removed, so a new stamp does not prove damage.
-package struct FileStamp: Equatable, Sendable {
-    private let identity: SIMD3<UInt64>
-    private let times: SIMD4<Int>
-
-    fileprivate init(_ status: stat) {
-        identity = SIMD3(
-            UInt64(status.st_dev), UInt64(status.st_ino), UInt64(clamping: status.st_size))
-        let (change, write) = (status.st_ctim, status.st_mtim)
-        times = SIMD4(change.tv_sec, change.tv_nsec, write.tv_sec, write.tv_nsec)
-    }
-
-    package func matches(fileAt path: String) -> Bool {
-        var status = stat()
-        return lstat(path, &status) == 0 && FileStamp(status) == self
-    }
-
-    /// Whether the change time (`times[0]`) is so recent that another write could leave the stamp
-    /// unchanged, because file systems round times by up to 2 s.
-    fileprivate var isRecent: Bool { (times[0] &- time(nil)).magnitude <= 2 }
-}
+internal import MeshCore
 
 /// An open file of a stored release, which returns only bytes that match the manifest's hashes.
 package final class ReleaseFile: Sendable {
@@ -54,9 +30,14 @@ package final class ReleaseFile: Sendable {
 
     private let descriptor: CInt
     private let entry: Manifest.File
+    private let content: Digest
+    private let stamps: StampTable
 
     /// Opens the file and checks its type and size.
-    package init(_ entry: Manifest.File, at path: String) throws(Failure) {
+    package init(_ index: Int, of layout: Layout, at path: String, stamps: StampTable)
+        throws(Failure)
+    {
+        let entry: Manifest.File = layout.manifest.files[index]
         // Without O_NONBLOCK, a pipe in the file's place would block the caller for ever.
         let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
         guard descriptor >= 0 else { throw Self.failure(errno) }
@@ -69,33 +50,30 @@ package final class ReleaseFile: Sendable {
         }
         self.descriptor = descriptor
         self.entry = entry
+        content = layout.fileHashes[index]
+        self.stamps = stamps
     }
 
     deinit { close(descriptor) }
 
-    package func has(_ stamp: FileStamp?) -> Bool { stamp != nil && stamp == currentStamp }
-
-    private var currentStamp: FileStamp? {
-        var status = stat()
-        return fstat(descriptor, &status) == 0 ? FileStamp(status) : nil
+    /// The file's stamp, if that has not moved since the file was known to be intact.
+    package var verifiedStamp: FileStamp? {
+        let stamp = FileStamp(descriptor: descriptor)
+        return stamps.vouches(for: stamp, content: content) ? stamp : nil
     }
 
-    /// Checks the whole file against its hashes.
-    ///
-    /// - Returns: a stamp with which `read` can skip hashing; nil if the file changed too recently.
-    package func verify() throws(Failure) -> FileStamp? {
-        let stamp = currentStamp.flatMap { $0.isRecent ? nil : $0 }
+    /// Checks the whole file against its hashes, and remembers the result for `read` and others.
+    package func verify() throws(Failure) {
+        let stamp: FileStamp? = FileStamp(descriptor: descriptor).flatMap { $0.isRecent ? nil : $0 }
         var cursor = Cursor(0..<Int(clamping: entry.byteCount))
-        while try read(&cursor, verified: nil) != nil {}
-        return has(stamp) ? stamp : nil
+        while try read(&cursor) != nil {}
+        if stamp == FileStamp(descriptor: descriptor) { stamps.record(stamp, content: content) }
     }
 
     /// Reads the next piece, and checks its hashes unless the file still has the verified stamp.
     ///
     /// - Returns: nil at the end of the range.
-    package func read(
-        _ cursor: inout Cursor, verified: FileStamp?
-    ) throws(Failure) -> ArraySlice<UInt8>? {
+    package func read(_ cursor: inout Cursor) throws(Failure) -> ArraySlice<UInt8>? {
         let range = cursor.range
         var (start, end) = (cursor.offset, cursor.offset)
         var first = cursor.chunk
@@ -109,7 +87,7 @@ package final class ReleaseFile: Sendable {
         try fill(&cursor.buffer, count: end - start, from: start)
         let bytes: [UInt8] = cursor.buffer
         // A write updates the stamp before the data, so the stamp is compared after the read.
-        if !has(verified) {
+        if verifiedStamp == nil {
             var rest = bytes[...]
             for chunk in entry.chunks[first..<cursor.chunk] {
                 let size = Int(chunk.byteCount)

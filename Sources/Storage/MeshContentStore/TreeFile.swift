@@ -3,11 +3,21 @@
 internal import FoundationEssentials
 internal import Glibc
 internal import MeshContent
+internal import MeshCore
 internal import MeshIdentity
 internal import MeshStore
 
 /// Creates, reads and writes the files of a release on disk.
 enum TreeFile {
+    enum ChunkRead {
+        case intact([UInt8])
+        case damaged
+        /// The process is out of descriptors or memory, so the chunk may well be intact.
+        case unavailable
+
+        var bytes: [UInt8]? { if case .intact(let bytes) = self { bytes } else { nil } }
+    }
+
     static func makeFolder(_ path: String) throws(StoreError) {
         do {
             try FileManager.default.createDirectory(
@@ -16,7 +26,27 @@ enum TreeFile {
         } catch { throw .unusable("cannot create \(path): \(causeOfFileError(error))") }
     }
 
-    static func readBytes(_ path: String, _ offset: UInt64, count: Int) -> [UInt8]? {
+    /// Visits the regular files below a path, without following symbolic links.
+    static func forEach(in path: String, _ visit: (String, stat) -> Void) {
+        var status = stat()
+        guard lstat(path, &status) == 0 else { return }
+        if status.st_mode & S_IFMT == S_IFREG { visit(path, status) }
+        guard status.st_mode & S_IFMT == S_IFDIR else { return }
+        // A folder that cannot be listed frees no space, and its removal reports the error.
+        for name in (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? [] {
+            forEach(in: "\(path)/\(name)", visit)
+        }
+    }
+
+    static func read(_ chunk: Manifest.Chunk, at path: String, offset: UInt64) -> ChunkRead {
+        errno = 0
+        guard let bytes = readBytes(path, offset, count: Int(chunk.byteCount)) else {
+            return [EMFILE, ENFILE, ENOMEM, EINTR].contains(errno) ? .unavailable : .damaged
+        }
+        return Manifest.id(of: bytes) == chunk.id ? .intact(bytes) : .damaged
+    }
+
+    private static func readBytes(_ path: String, _ offset: UInt64, count: Int) -> [UInt8]? {
         let file = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
         guard file >= 0 else { return nil }
         defer { close(file) }
@@ -49,27 +79,24 @@ enum TreeFile {
         }
     }
 
-    /// Creates a file if necessary, makes it writable and sets its size.
-    static func makeFile(_ path: String, _ size: UInt64) -> Bool {
-        // Without the folder, `open` fails below.
-        try? makeFolder(DataDirectory.folder(of: path))
-        chmod(path, 0o644)
-        let file = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o644)
-        guard file >= 0 else { return false }
-        defer { close(file) }
-        // Web servers must be able to read the file, whatever this process's umask.
-        fchmod(file, 0o644)
-        return ftruncate(file, off_t(size)) == 0
+    /// Frees the end of a file that is about to be removed, unless another tree shares the file.
+    static func shorten(_ path: String, to size: UInt64) {
+        var status = stat()
+        if lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_nlink == 1 {
+            truncate(path, off_t(size))
+        }
     }
 
-    static func writeBytes(_ bytes: [UInt8], _ path: String, offset: UInt64) -> Bool {
-        // The files of a complete tree are read-only, so a repair must first make them writable.
-        var file = open(path, O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
-        if file < 0, errno == EACCES, chmod(path, 0o644) == 0 {
-            file = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC)
+    static func sync(_ path: String) throws(StoreError) {
+        let handle = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
+        guard handle >= 0 else { throw .unusable("\(path) cannot be opened") }
+        defer { close(handle) }
+        guard fsync(handle) == 0 else {
+            throw .unusable("\(path) cannot be synced: \(String(cString: strerror(errno)))")
         }
-        guard file >= 0 else { return false }
-        defer { close(file) }
+    }
+
+    static func write(_ bytes: [UInt8], to file: CInt, offset: UInt64) -> Bool {
         var done = 0
         return bytes.withUnsafeBytes { buffer in
             while done < bytes.count, let base = buffer.baseAddress {

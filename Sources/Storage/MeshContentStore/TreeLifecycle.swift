@@ -11,39 +11,57 @@ package import MeshStore
 extension DiskContentStore {
     /// Creates or resumes a tree, and fills its files with the chunks that this server already has.
     ///
+    /// - Parameter makeRoom: is called if the release does not fit in place of the spare trees.
     /// - Throws: if the manifest is invalid or the release does not fit on the disk.
-    package func begin(_ manifest: Digest, _ bytes: [UInt8], channel: String) throws(StoreError) {
+    package func begin(
+        _ manifest: Digest, _ bytes: [UInt8], channel: String,
+        makeRoom: (Layout) -> Void = { _ in }
+    ) throws(StoreError) {
         if trees[manifest] != nil { return }
-        let decoded: Manifest
-        do throws(ReleaseError) { decoded = try Manifest(decoding: bytes) } catch {
+        let layout: Layout
+        do throws(ReleaseError) { layout = try makeLayout(bytes) } catch {
             throw .limit("\(error)")
         }
-        guard decoded.channel == channel else {
-            throw .limit("the manifest belongs to channel '\(decoded.channel)'")
+        guard layout.manifest.channel == channel else {
+            throw .limit("the manifest belongs to channel '\(layout.manifest.channel)'")
         }
-        let layout = Layout(decoded)
         let folder = "\(root)/\(channel)/trees"
         if access("\(folder)/\(manifest)", F_OK) == 0 {
             return try adopt(manifest, bytes, channel: channel)
         }
-        let tree = Tree(
-            channel: channel, layout: layout, path: "\(folder)/\(manifest).part", isComplete: false)
-        if let (needed, free) = ContentSpace(self).demand(of: decoded, id: manifest),
-            needed &+ reserve > free
-        {
-            throw .limit(
-                "the release needs \(needed) bytes on disk, but only \(free) are free, of which \(reserve) are reserved for records"
-            )
+        if ContentSpace(self).shortfall(of: layout) > 0 {
+            makeRoom(layout)
+            if let (needed, free) = ContentSpace(self).demand(of: layout), needed &+ reserve > free
+            {
+                throw .limit(
+                    "the release needs \(needed) bytes on disk, but only \(free) are free, of which \(reserve) are reserved for records"
+                )
+            }
         }
-        try TreeFile.makeFolder(tree.path)
         try TreeFile.makeFolder("\(root)/\(channel)/releases")
         try save(manifest, bytes)
-        // A chunk counts as stored unless `prepareFile` finds it missing at some position.
-        tree.isStored = Array(repeating: true, count: layout.chunks.count)
-        for (number, file) in decoded.files.enumerated() {
-            try prepareFile(file, number, tree: tree)
-        }
+        let tree = Tree(layout: layout, path: "\(folder)/\(manifest).part", isComplete: false)
+        tree.isStored = suspended.removeValue(forKey: manifest) ?? []
+        try build(manifest, tree)
+    }
+
+    /// A failure leaves a spare tree, whose files are hashed before anything relies on them.
+    private func build(_ manifest: Digest, _ tree: Tree) throws(StoreError) {
+        defer { saveStamps() }
         trees[manifest] = tree
+        var builder = TreeBuilder(tree, on: self)
+        do throws(StoreError) { try builder.run() } catch {
+            trees[manifest] = nil
+            throw error
+        }
+    }
+
+    /// Stops writing a partial tree. It stays on disk as a spare tree.
+    package func suspend(_ manifest: Digest) {
+        guard let tree = trees[manifest], !tree.isComplete else { return }
+        writer.closeFile()
+        trees[manifest] = nil
+        suspended[manifest] = tree.isStored
     }
 
     /// Takes over a finished tree whose manifest file was lost, and finds what else is damaged.
@@ -61,104 +79,43 @@ extension DiskContentStore {
         } catch { throw StoreError(error) }
     }
 
-    private func prepareFile(_ file: Manifest.File, _ fileIndex: Int, tree: Tree) throws(StoreError)
-    {
-        let path = "\(tree.path)/\(file.path)"
-        try TreeFile.makeFolder(DataDirectory.folder(of: path))
-        if let duplicate = filesByHash[Self.contentHash(of: file)], isIntact(file, at: duplicate) {
-            unlink(path)
-            if Glibc.link(duplicate, path) == 0 { return }
-        }
-        var status = stat()
-        let isNew = lstat(path, &status) != 0 || status.st_blocks == 0
-        guard TreeFile.makeFile(path, file.byteCount) else {
-            throw .unusable("\(path) cannot be written: \(String(cString: strerror(errno)))")
-        }
-        var offset: UInt64 = 0
-        for (chunk, chunkIndex) in zip(file.chunks, tree.layout.chunkIndices[fileIndex]) {
-            defer { offset += UInt64(chunk.byteCount) }
-            // Keep what an interrupted download wrote, if it matches the hash.
-            if !isNew, isIntact(chunk, at: path, offset: offset) { continue }
-            if let known = chunksByHash[chunk.id],
-                let bytes = read(known.tree, Int(known.chunkIndex))
-            {
-                guard TreeFile.writeBytes(bytes, path, offset: offset) else {
-                    throw .unusable("\(path) cannot be written")
-                }
-            } else {
-                tree.isStored[Int(chunkIndex)] = false
-            }
-        }
-    }
-
-    private func isIntact(_ file: Manifest.File, at path: String) -> Bool {
-        var offset: UInt64 = 0
-        guard TreeFile.isRegular(path, size: file.byteCount) else { return false }
-        return file.chunks.allSatisfy { chunk in
-            defer { offset += UInt64(chunk.byteCount) }
-            return isIntact(chunk, at: path, offset: offset)
-        }
-    }
-
-    private func isIntact(_ chunk: Manifest.Chunk, at path: String, offset: UInt64) -> Bool {
-        let bytes: [UInt8]? = TreeFile.readBytes(path, offset, count: Int(chunk.byteCount))
-        return bytes.map { Manifest.id(of: $0) } == chunk.id
-    }
-
     /// Completes a tree that has all its chunks: makes it read-only, syncs it and renames it.
+    ///
+    /// - Throws: `busy` if a chunk is missing, or has changed since it was written.
     package func finish(_ manifest: Digest) throws(StoreError) {
         guard let tree = trees[manifest] else { return }
-        if tree.isComplete { return restoreModes(tree) }
-        guard tree.isStored.allSatisfy({ $0 }) else { throw .busy }
+        writer.closeFile()
+        if tree.isComplete {
+            return restoreModes(of: Set(tree.layout.fileHashes.indices), in: tree)
+        }
+        guard !tree.isStored.contains(false) else { throw .busy }
+        let isUnchanged: Bool = tree.layout.fileHashes.enumerated().allSatisfy { index, content in
+            stamps.vouches(for: FileStamp(fileAt: tree.filePath(index)), content: content)
+        }
+        if !isUnchanged { try build(manifest, tree) }
+        guard !tree.isStored.contains(false) else { throw .busy }
         let finalPath = "\(root)/\(tree.channel)/trees/\(manifest)"
-        restoreModes(tree)
-        try syncAll(tree)
+        restoreModes(of: tree.written, in: tree)
+        // A linked file was synced with the tree that it came from.
+        try writer.sync(tree.written.sorted().map(tree.filePath) + tree.folders)
         guard rename(tree.path, finalPath) == 0 else {
             throw .unusable("cannot create \(finalPath): \(String(cString: strerror(errno)))")
         }
-        try sync("\(root)/\(tree.channel)/trees")
+        try TreeFile.sync("\(root)/\(tree.channel)/trees")
         tree.path = finalPath
         tree.isComplete = true
-        register(manifest, tree)
+        tree.isStored = []
+        tree.written = []
+        saveStamps()
     }
 
-    private func restoreModes(_ tree: Tree) {
-        for file in tree.layout.manifest.files {
-            TreeFile.restoreMode(of: file, at: "\(tree.path)/\(file.path)")
-        }
-    }
-
-    /// Syncs a tree with one `syncfs` call if libc has it, and otherwise file by file. Swift's
-    /// Glibc module does not export `syncfs`, so it is looked up at run time.
-    private func syncAll(_ tree: Tree) throws(StoreError) {
-        typealias SyncFS = @convention(c) (CInt) -> CInt
-        if let symbol = dlsym(nil, "syncfs") {
-            let syncfs = unsafeBitCast(symbol, to: SyncFS.self)
-            let folder = open(tree.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-            defer { if folder >= 0 { close(folder) } }
-            if folder >= 0, syncfs(folder) == 0 { return }
-        }
-        var folders: Set<String> = [tree.path]
-        for file in tree.layout.manifest.files {
-            let path = "\(tree.path)/\(file.path)"
-            // A file that is hard-linked from another tree was synced with that tree.
-            if hasSingleLink(path) { try sync(path) }
-            folders.insert(DataDirectory.folder(of: path))
-        }
-        for folder in folders.sorted() { try sync(folder) }
-    }
-
-    private func hasSingleLink(_ path: String) -> Bool {
-        var status = stat()
-        return stat(path, &status) == 0 && status.st_nlink == 1
-    }
-
-    private func sync(_ path: String) throws(StoreError) {
-        let handle = open(path, O_RDONLY | O_CLOEXEC)
-        guard handle >= 0 else { throw .unusable("\(path) cannot be opened") }
-        defer { close(handle) }
-        guard fsync(handle) == 0 else {
-            throw .unusable("\(path) cannot be synced: \(String(cString: strerror(errno)))")
+    private func restoreModes(of files: Set<Int>, in tree: Tree) {
+        for index in files {
+            let path: String = tree.filePath(index)
+            stamps.renew(fileAt: path) {
+                TreeFile.restoreMode(of: tree.layout.manifest.files[index], at: path)
+                return 0
+            }
         }
     }
 
@@ -175,9 +132,9 @@ extension DiskContentStore {
     ) throws(StoreError) {
         let folder = "\(root)/\(channel)"
         try replaceSymlink(to: "../trees/\(manifest)", at: "\(folder)/releases/\(number)")
-        try sync("\(folder)/releases")
+        try TreeFile.sync("\(folder)/releases")
         try replaceSymlink(to: "releases/\(number)", at: "\(folder)/active")
-        try sync(folder)
+        try TreeFile.sync(folder)
     }
 
     /// Stops serving a channel. If the link survives a crash, the next start removes it again.
@@ -236,7 +193,7 @@ extension DiskContentStore {
 
     /// Removes a channel's trees and release links, except the given ones.
     ///
-    /// - Parameter sparesUnfinished: whether to keep partial trees, whose upload may be resumed.
+    /// - Parameter sparesUnfinished: whether to keep the spare trees, whose chunks may be wanted.
     package func prune(
         _ channel: String, keeping manifests: Set<Digest>, numbers: Set<ReleaseNumber>,
         sparesUnfinished: Bool = false
@@ -245,13 +202,14 @@ extension DiskContentStore {
             guard let number = ReleaseNumber(name), !numbers.contains(number) else { continue }
             unlink("\(root)/\(channel)/releases/\(name)")
         }
-        var hasRemovedTrees = false
+        writer.closeFile()
         for (manifest, tree) in trees where tree.channel == channel && !manifests.contains(manifest)
         {
             trees[manifest] = nil
-            hasRemovedTrees = true
-            folders.remove(tree.path)
-            folders.remove("\(root)/.manifests/\(manifest)")
+            removeTree(manifest, at: tree.path)
+        }
+        for spare in SpareTree.all(in: self) where spare.channel == channel && !sparesUnfinished {
+            removeTree(spare.manifest, at: spare.path)
         }
         for name in folders.names(in: "\(root)/\(channel)/trees") {
             if sparesUnfinished, name.hasSuffix(".part") { continue }
@@ -261,35 +219,16 @@ extension DiskContentStore {
             }
             folders.remove("\(root)/\(channel)/trees/\(name)")
         }
-        guard hasRemovedTrees else { return }
-        chunksByHash = [:]
-        filesByHash = [:]
-        for (manifest, tree) in trees.sorted(by: { $0.key < $1.key }) where tree.isComplete {
-            register(manifest, tree)
-        }
+        patches.trim()
+        saveStamps()
     }
 
-    package func dropUnfinished(_ manifest: Digest) {
-        guard let tree = trees[manifest], !tree.isComplete else { return }
-        trees[manifest] = nil
-        folders.remove(tree.path)
-        folders.remove("\(root)/.manifests/\(manifest)")
-    }
-
-    /// Removes a channel's unfinished trees, including those of earlier processes.
-    ///
-    /// - Returns: their manifests.
-    package func dropUnfinished(of channel: String, except kept: Set<Digest>) throws -> [Digest] {
-        var dropped: [Digest] = []
-        for name in folders.names(in: "\(root)/\(channel)/trees") where name.hasSuffix(".part") {
-            guard let manifest = Hex.decode(name.prefix(64)).flatMap({ Digest($0) }),
-                !kept.contains(manifest)
-            else { continue }
-            try FileManager.default.removeItem(atPath: "\(root)/\(channel)/trees/\(name)")
-            dropUnfinished(manifest)
-            dropped.append(manifest)
-        }
-        return dropped
+    /// Deletes a tree that is not in `trees`, without invalidating the files that others share.
+    func removeTree(_ manifest: Digest, at path: String) {
+        suspended[manifest] = nil
+        TreeFile.forEach(in: path) { file, _ in stamps.renew(fileAt: file) { unlink(file) } }
+        folders.remove(path)
+        if trees[manifest] == nil { folders.remove("\(root)/.manifests/\(manifest)") }
     }
 
     /// Verifies about `budget` bytes of a complete tree, beginning at the chunk index `start`.

@@ -24,12 +24,10 @@ package struct TreeReader: ContentSource, Sendable {
     }
 
     package func read(_ manifest: Digest, _ index: Int) -> [UInt8]? {
-        guard let (path, layout) = trees[manifest], let position = layout.positions[index].first,
-            case .intact(let bytes) = DiskContentStore.readChunk(
-                at: "\(path)/\(layout.manifest.files[position.file].path)",
-                offset: position.offset, chunk: layout.chunks[index])
+        guard let (path, layout) = trees[manifest], let position = layout.positions[index].first
         else { return nil }
-        return bytes
+        let file: String = "\(path)/\(layout.manifest.files[position.file].path)"
+        return TreeFile.read(layout.chunks[index], at: file, offset: position.offset).bytes
     }
 
     static func readManifest(_ manifest: Digest, root: String) -> [UInt8]? {

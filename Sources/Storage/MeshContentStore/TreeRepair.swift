@@ -32,6 +32,7 @@ package struct TreeRepair {
     ///
     /// - Returns: how many files were damaged before the repair.
     package func run(suspects: Set<Int>) -> Int {
+        store.writer.closeFile()
         let mismatched = filesWithWrongMetadata
         tree.suspects = tree.suspects.union(suspects).union(mismatched).filter { !inspect($0) }
         let found = tree.damagedFiles.union(mismatched)
@@ -39,11 +40,10 @@ package struct TreeRepair {
         var wanted: [Digest: Int] = [:]
         for chunkIndex in tree.damaged { wanted[tree.layout.chunks[chunkIndex].id] = chunkIndex }
         for source in store.trees.values where source.isComplete && !wanted.isEmpty {
-            for (chunk, positions) in zip(source.layout.chunks, source.layout.positions) {
+            for (index, chunk) in source.layout.chunks.enumerated() {
                 guard let chunkIndex = wanted[chunk.id] else { continue }
-                for position in positions {
-                    guard case .intact(let bytes) = store.readChunk(source, position, chunk: chunk)
-                    else {
+                for position in source.layout.positions[index] {
+                    guard let bytes = store.readChunk(source, position, chunk: chunk).bytes else {
                         continue
                     }
                     // After a failed write the chunk stays damaged, and its download reports why.
@@ -52,6 +52,7 @@ package struct TreeRepair {
                 }
             }
         }
+        store.writer.closeFile()
         for index in found {
             TreeFile.restoreMode(of: tree.layout.manifest.files[index], at: tree.filePath(index))
         }
@@ -60,6 +61,10 @@ package struct TreeRepair {
 
     /// Records which files are damaged, so that the next process knows before any is requested.
     package func save() throws(StoreError) {
+        store.saveStamps()
+        // A repair must be durable before its file leaves the list. A failed one is hashed again.
+        defer { tree.written = [] }
+        try store.writer.sync(tree.written.map(tree.filePath).filter { access($0, F_OK) == 0 })
         let files = tree.damagedFiles
         guard files != tree.savedDamage else { return }
         do {
@@ -81,6 +86,7 @@ package struct TreeRepair {
         }
         tree.suspects = Set(indexes.filter(tree.layout.manifest.files.indices.contains))
         tree.savedDamage = tree.suspects
+        for index in tree.suspects { store.stamps.forget(fileAt: tree.filePath(index)) }
     }
 
     private func hasExpectedMetadata(_ index: Int) -> Bool {
@@ -99,12 +105,13 @@ package struct TreeRepair {
         // A missing or short file grows as its chunks arrive, so it is not filled with zeros now.
         let isLong = lstat(path, &status) == 0 && status.st_size > file.byteCount
         if isLong || (file.chunks.isEmpty && !hasExpectedMetadata(index)) {
-            guard TreeFile.makeFile(path, file.byteCount) else { return false }
+            guard store.writer.openFile(index, of: tree) else { return false }
+            store.writer.closeFile()
         }
         TreeFile.restoreMode(of: file, at: path)
         var offset: UInt64 = 0
         for (chunk, chunkIndex) in zip(file.chunks, tree.layout.chunkIndices[index]) {
-            switch DiskContentStore.readChunk(at: path, offset: offset, chunk: chunk) {
+            switch store.readChunk(tree, file: index, offset: offset, chunk: chunk) {
             case .intact: break
             case .damaged: tree.damaged.insert(Int(chunkIndex))
             case .unavailable: return false

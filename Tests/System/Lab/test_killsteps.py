@@ -19,7 +19,7 @@ from harness import Mesh, Sandbox
 # What changes files: names, links, sizes, bytes, and what makes them last.
 CALLS = [
     "rename", "renameat", "renameat2", "symlink", "symlinkat", "link", "linkat", "unlink", "unlinkat", "rmdir",
-    "mkdir", "mkdirat", "ftruncate", "chmod", "fchmod", "fchmodat", "syncfs", "fsync", "fdatasync", "pwrite64", "write",
+    "mkdir", "mkdirat", "ftruncate", "chmod", "fchmod", "fchmodat", "utimensat", "fsync", "fdatasync", "pwrite64", "write",
 ]
 # The database and the sockets write too: of these calls there is no end, so only so many are tried.
 MOST = {"pwrite64": 60, "write": 40, "fdatasync": 30}

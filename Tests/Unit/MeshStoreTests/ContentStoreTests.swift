@@ -14,6 +14,8 @@ import Testing
 /// chunks of the channel "menu" to a store in a temporary directory, and inspect its files.
 /// A store's `reserve` is the number of bytes that it must leave free on the disk.
 @Suite struct `The content store on disk` {
+    private typealias Files = (id: Digest, bytes: [UInt8], chunks: [Digest: [UInt8]])
+
     private let root = NSTemporaryDirectory() + "mesh-shelf-\(UUID().uuidString)"
 
     private func randomBytes(_ count: Int, _ seed: UInt64) -> [UInt8] {
@@ -22,9 +24,7 @@ import Testing
     }
 
     /// A manifest of some files, with every chunk's bytes.
-    private func release(_ files: [String: [UInt8]]) -> (
-        id: Digest, bytes: [UInt8], chunks: [Digest: [UInt8]]
-    ) {
+    private func release(_ files: [String: [UInt8]], channel: String = "menu") -> Files {
         var chunks: [Digest: [UInt8]] = [:]
         let list = files.map { path, bytes in
             var start = 0
@@ -36,7 +36,7 @@ import Testing
             }
             return Manifest.File(path: path, isExecutable: path.hasSuffix(".sh"), chunks: parts)
         }
-        let bytes = Manifest(channel: "menu", files: list).encoded
+        let bytes = Manifest(channel: channel, files: list).encoded
         return (Manifest.id(ofManifest: bytes), bytes, chunks)
     }
 
@@ -44,10 +44,12 @@ import Testing
     @discardableResult
     private func download(
         _ store: DiskContentStore,
-        _ release: (id: Digest, bytes: [UInt8], chunks: [Digest: [UInt8]]),
+        _ release: Files,
         atMost most: Int = .max
     ) throws -> Int {
-        try store.begin(release.id, release.bytes, channel: "menu")
+        try store.begin(
+            release.id, release.bytes, channel: Manifest(decoding: release.bytes).channel)
+        defer { store.endWrites() }
         let layout = try #require(store.layout(release.id))
         var written = 0
         for (index, chunk) in layout.chunks.enumerated() where !store.hasChunk(release.id, index) {
@@ -60,6 +62,41 @@ import Testing
 
     private func contents(_ path: String) -> [UInt8]? {
         FileManager.default.contents(atPath: "\(root)/menu/active/\(path)").map(Array.init)
+    }
+
+    private func treeNames() throws -> Set<String> {
+        Set(try FileManager.default.contentsOfDirectory(atPath: "\(root)/menu/trees"))
+    }
+
+    private func inode(_ name: String) throws -> UInt64 {
+        try #require(FileStamp(fileAt: "\(root)/menu/trees/\(name)")).inode
+    }
+
+    private func overwrite(_ name: String, at offset: UInt64) throws {
+        let path: String = "\(root)/menu/trees/\(name)"
+        chmod(path, 0o644)
+        let file = try #require(FileHandle(forWritingAtPath: path))
+        try file.seek(toOffset: offset)
+        file.write(Data([1, 2, 3, 4]))
+        try file.close()
+    }
+
+    /// Whether a tree's first file would be served and linked without hashing.
+    private func isStamped(_ release: Files, in store: DiskContentStore) throws -> Bool {
+        let tree = try #require(store.trees[release.id])
+        let file = try ReleaseFile(0, of: tree.layout, at: tree.filePath(0), stamps: store.stamps)
+        return file.verifiedStamp != nil
+    }
+
+    private func complete(_ release: Files, in store: DiskContentStore) throws {
+        try download(store, release)
+        try store.finish(release.id)
+    }
+
+    private func expectIntact(_ release: Files, in store: DiskContentStore) throws {
+        try store.finish(release.id)
+        #expect(store.isComplete(release.id))
+        #expect(store.scrub(release.id, from: 0, budget: .max).damaged.isEmpty)
     }
 
     @Test func `stores a release as plain files, which stay active after a restart`()
@@ -109,7 +146,7 @@ import Testing
         try FileManager.default.removeItem(atPath: root)
     }
 
-    @Test func `drops an unfinished download, but not a complete release`() throws {
+    @Test func `prunes a suspended download, but not a complete release`() throws {
         try Sodium.start()
         let store = try DiskContentStore(root: root, reserve: 0)
         let (first, second) = (
@@ -118,11 +155,13 @@ import Testing
         try download(store, first)
         try store.finish(first.id)
         #expect(try download(store, second, atMost: 7) == 7)
-        store.dropUnfinished(first.id)
-        store.dropUnfinished(second.id)
-        let left = try FileManager.default.contentsOfDirectory(atPath: "\(root)/menu/trees")
-        #expect(
-            left == ["\(first.id)"] && store.isComplete(first.id) && store.layout(second.id) == nil)
+        store.suspend(first.id)
+        store.suspend(second.id)
+        store.prune("menu", keeping: [first.id], numbers: [], sparesUnfinished: true)
+        #expect(try treeNames() == ["\(first.id)", "\(second.id).part"])
+        store.prune("menu", keeping: [first.id, second.id], numbers: [])
+        #expect(try treeNames() == ["\(first.id)"])
+        #expect(store.isComplete(first.id) && store.manifestBytes(second.id) == nil)
         try FileManager.default.removeItem(atPath: root)
     }
 
@@ -209,6 +248,186 @@ import Testing
         #expect(FileManager.default.contents(atPath: victim) == Data([9]))
         try FileManager.default.removeItem(atPath: root)
         try FileManager.default.removeItem(atPath: victim)
+    }
+
+    @Test(arguments: [false, true])
+    func `moves a partial file to each correction, and back`(restarts: Bool) throws {
+        try Sodium.start()
+        var store = try DiskContentStore(root: root, reserve: 0)
+        let film: [UInt8] = randomBytes(900_000, 9)
+        let first: Files = release(["film": film, "page": [1]])
+        let second: Files = release(["films/renamed": film, "page": [2]])
+        try download(store, first, atMost: 7)
+        let original: UInt64 = try inode("\(first.id).part/film")
+        store.suspend(first.id)
+        if restarts { store = try DiskContentStore(root: root, reserve: 0) }
+        try download(store, second, atMost: 5)
+        #expect(try treeNames() == ["\(second.id).part"])
+        store.suspend(second.id)
+        if restarts { store = try DiskContentStore(root: root, reserve: 0) }
+        #expect(try download(store, first) == first.chunks.count - 12)
+        try expectIntact(first, in: store)
+        #expect(try inode("\(first.id)/film") == original)
+        try FileManager.default.removeItem(atPath: root)
+    }
+
+    @Test func `copies from a moved file into its duplicate`() throws {
+        try Sodium.start()
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let film: [UInt8] = randomBytes(900_000, 9)
+        let first: Files = release(["film": film])
+        let second: Files = release(["copy": film, "film": film])
+        try download(store, first, atMost: 7)
+        store.suspend(first.id)
+        #expect(try download(store, second) == second.chunks.count - 7)
+        try expectIntact(second, in: store)
+        try FileManager.default.removeItem(atPath: root)
+    }
+
+    @Test(arguments: [false, true])
+    func `copies the chunks of another channel's download`(isSuspended: Bool) throws {
+        try Sodium.start()
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let film: [UInt8] = randomBytes(900_000, 9)
+        let other: Files = release(["film": film], channel: "signs")
+        let own: Files = release(["film": film])
+        try download(store, other, atMost: 7)
+        if isSuspended { store.suspend(other.id) }
+        try download(store, own, atMost: 0)
+        #expect(try download(store, other) == other.chunks.count - 7)
+        #expect(try download(store, own) == own.chunks.count - 7)
+        try expectIntact(own, in: store)
+        try expectIntact(other, in: store)
+        try FileManager.default.removeItem(atPath: root)
+    }
+
+    @Test func `keeps only the largest of a channel's abandoned downloads`() throws {
+        try Sodium.start()
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let large: Files = release(["film": randomBytes(1_600_000, 10)])
+        let small: Files = release(["film": randomBytes(1_200_000, 11)])
+        let page: Files = release(["page": [1]])
+        for abandoned in [large, small] {
+            try download(store, abandoned)
+            store.suspend(abandoned.id)
+        }
+        try complete(page, in: store)
+        #expect(try treeNames() == ["\(large.id).part", "\(page.id)"])
+        #expect(try download(store, large) == 0)
+        try expectIntact(large, in: store)
+        try FileManager.default.removeItem(atPath: root)
+    }
+
+    @Test func `takes an abandoned download's chunks before removing it for space`() throws {
+        try Sodium.start()
+        let film: [UInt8] = randomBytes(900_000, 9)
+        let first: Files = release(["film": film, "old": randomBytes(1_200_000, 11)])
+        let edited: Files = release(["film": [0] + film])
+        try download(try DiskContentStore(root: root, reserve: 0), first)
+        // `begin` would refuse under this reserve, which makes any disk short of space.
+        let store = try DiskContentStore(root: root, reserve: 1 << 50)
+        let tree = DiskContentStore.Tree(
+            layout: try store.makeLayout(edited.bytes),
+            path: "\(root)/menu/trees/\(edited.id).part", isComplete: false)
+        store.trees[edited.id] = tree
+        var builder = TreeBuilder(tree, on: store)
+        try builder.run()
+        #expect(try treeNames() == ["\(edited.id).part"])
+        let newChunks: Set<Digest> = Set(edited.chunks.keys).subtracting(first.chunks.keys)
+        #expect(try download(store, edited) == newChunks.count)
+        try expectIntact(edited, in: store)
+        try FileManager.default.removeItem(atPath: root)
+    }
+
+    @Test func `keeps a file's stamp through linking, pruning and a restart`() throws {
+        try Sodium.start()
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let first: Files = release(["a": randomBytes(90_000, 1), "page": [1]])
+        let second: Files = release(["a": randomBytes(90_000, 1), "page": [2]])
+        try complete(first, in: store)
+        #expect(try isStamped(first, in: store))
+        try complete(second, in: store)
+        #expect(try isStamped(first, in: store))
+        store.prune("menu", keeping: [second.id], numbers: [])
+        #expect(try isStamped(second, in: DiskContentStore(root: root, reserve: 0)))
+
+        try Data(randomBytes(1000, 2)).write(to: URL(fileURLWithPath: "\(root)/.cache/stamps"))
+        let forgetful = try DiskContentStore(root: root, reserve: 0)
+        #expect(try !isStamped(second, in: forgetful))
+        try complete(first, in: forgetful)
+        #expect(try inode("\(first.id)/a") == inode("\(second.id)/a"))
+        #expect(try isStamped(second, in: forgetful))
+        try FileManager.default.removeItem(atPath: root)
+    }
+
+    @Test func `neither links nor stamps a file that another program has written`() throws {
+        try Sodium.start()
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let releases: [Files] = [1, 2, 3].map { release(["a": randomBytes(90_000, 1), "b": [$0]]) }
+        try complete(releases[0], in: store)
+        try complete(releases[1], in: store)
+        try overwrite("\(releases[0].id)/a", at: 10)
+        store.prune("menu", keeping: [releases[1].id], numbers: [])
+        #expect(try !isStamped(releases[1], in: store))
+        #expect(try download(store, releases[2]) == 2)
+        try expectIntact(releases[2], in: store)
+        try FileManager.default.removeItem(atPath: root)
+    }
+
+    @Test(arguments: ["linked", "written"])
+    func `does not finish a tree whose file changed during the download`(name: String) throws {
+        try Sodium.start()
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let linked: [UInt8] = randomBytes(90_000, 1)
+        try complete(release(["linked": linked]), in: store)
+        let next: Files = release(["linked": linked, "written": randomBytes(90_000, 2)])
+        try download(store, next)
+        try overwrite("\(next.id).part/\(name)", at: 10)
+        #expect(throws: StoreError.self) { try store.finish(next.id) }
+        #expect(try download(store, next) == 1)
+        try expectIntact(next, in: store)
+        try FileManager.default.removeItem(atPath: root)
+    }
+
+    @Test func `finds silent corruption, and then distrusts the file in every tree`() throws {
+        try Sodium.start()
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let releases: [Files] = [1, 2, 3].map { release(["a": randomBytes(90_000, 1), "b": [$0]]) }
+        try complete(releases[0], in: store)
+        // A failing disk changes the bytes and leaves the stamp valid.
+        let tree = try #require(store.trees[releases[0].id])
+        try overwrite("\(releases[0].id)/a", at: 10)
+        utimes(tree.filePath(0), [timeval(), timeval()])
+        store.stamps.record(FileStamp(fileAt: tree.filePath(0)), content: tree.layout.fileHashes[0])
+        try complete(releases[1], in: store)
+        #expect(try inode("\(releases[0].id)/a") == inode("\(releases[1].id)/a"))
+
+        #expect(store.scrub(releases[0].id, from: 0, budget: .max).damaged == [0])
+        #expect(try !isStamped(releases[1], in: store))
+        #expect(store.read(releases[1].id, 0) == nil)
+        #expect(try download(store, releases[2]) == 2)
+        try expectIntact(releases[2], in: store)
+        try FileManager.default.removeItem(atPath: root)
+    }
+
+    @Test func `keeps patch parts across a restart, within limits`() throws {
+        try Sodium.start()
+        let names: [Digest] = (0...PatchFiles.countMax).map { Blake2b.hash([UInt8($0)]) }
+        let earlier = try DiskContentStore(root: root, reserve: 0)
+        #expect(earlier.appendPatchParts([1], to: names[0]))
+        #expect(earlier.appendPatchParts([2], to: names[0]))
+        #expect(earlier.appendPatchParts([3], to: names[1]))
+        utimes("\(root)/.cache/patches/\(names[1])", [timeval(), timeval()])
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let huge = [UInt8](repeating: 0, count: PatchFiles.fileBytesMax)
+        #expect(!store.appendPatchParts(huge, to: names[0]))
+        #expect(store.patchParts(names[0]) == [1, 2] && store.patchParts(names[1]) == nil)
+        store.removePatch(names[0])
+        #expect(store.patchParts(names[0]) == nil)
+        for name in names { #expect(store.appendPatchParts([4], to: name)) }
+        let kept: [[UInt8]] = names.compactMap { store.patchParts($0) }
+        #expect(kept.count == PatchFiles.countMax)
+        try FileManager.default.removeItem(atPath: root)
     }
 }
 

@@ -36,7 +36,7 @@ struct ContentArchiver {
     /// Only the top levels are checked, because channels and published files may have any name.
     private static func isTemporary(_ name: String, in path: String) -> Bool {
         let depth = path.utf8.count { $0 == UInt8(ascii: "/") }
-        if depth == 0 { return name == "lost+found" }
+        if depth == 0 { return name == "lost+found" || name == ".cache" }
         return depth <= 2 && (name.hasSuffix(".part") || name.hasSuffix(".new"))
     }
 

@@ -135,9 +135,7 @@ struct ContentWorker {
             exchange.forget(manifest)
             exchange.markComplete(manifest, audience: audience)
         case .download(let release, let base): download(release, base: base)
-        case .cancelDownload(let manifest):
-            exchange.forget(manifest)
-            contentStore.dropUnfinished(manifest)
+        case .cancelDownload(let manifest): suspend(manifest)
         case .mark(let channel, let marker, let number):
             contentStore.mark(channel, marker, number: number)
         case .activate(let release): return activate(release)
@@ -160,6 +158,12 @@ struct ContentWorker {
             notice.log(number, of: channel, probeError: probeErrors[channel], to: logger)
         }
         return nil
+    }
+
+    /// Ends a transfer. Its chunks stay on disk for the next one.
+    private mutating func suspend(_ manifest: Digest) {
+        exchange.forget(manifest)
+        contentStore.suspend(manifest)
     }
 
     private func activate(_ release: Release) -> RolloutInput {
@@ -192,6 +196,7 @@ struct ContentWorker {
             if effects.isEmpty { break }
             for effect in effects { handle(effect) }
         }
+        contentStore.endWrites()
         defer { output = Output() }
         return output
     }
@@ -268,7 +273,7 @@ struct ContentWorker {
     }
 
     private mutating func abort(_ manifest: Digest, _ reason: String) {
-        exchange.forget(manifest)
+        suspend(manifest)
         guard let channel = release(with: manifest)?.channel else { return }
         submit(.downloadFailed(channel: channel, manifest: manifest, reason: reason))
     }
@@ -314,26 +319,17 @@ struct ContentWorker {
         }
     }
 
-    /// Allocates a release's files. If they do not fit, this first removes the channel's abandoned
-    /// transfers, and then as few old releases of any channel as it takes.
+    /// Allocates a release's files. If they do not fit even in place of abandoned transfers, this
+    /// first removes as few old releases of any channel as it takes.
     private mutating func store(_ id: Digest, _ bytes: [UInt8], channel: String) throws(StoreError)
     {
-        let space = ContentSpace(contentStore)
-        // `begin` reports an invalid manifest.
-        if let manifest = try? Manifest(decoding: bytes), space.shortfall(of: manifest, id: id) > 0
-        {
-            var inUse = Set(uploads.keys).union([id])
-            if let current = rollout.channels[channel]?.downloading { inUse.insert(current) }
-            do {
-                for old in try contentStore.dropUnfinished(of: channel, except: inUse) {
-                    exchange.forget(old)
-                }
-            } catch { throw .unusable("cannot remove an unfinished release: \(error)") }
+        let store: DiskContentStore = contentStore
+        try store.begin(id, bytes, channel: channel) { layout in
             let candidates = rollout.evictable(at: time).sorted { $0.created < $1.created }
-            let chosen = space.evictions(for: manifest, id: id, among: candidates.map(\.manifest))
+            let chosen = ContentSpace(store).evictions(
+                for: layout, among: candidates.map(\.manifest))
             evict(Array(candidates.prefix(chosen.count)))
         }
-        try contentStore.begin(id, bytes, channel: channel)
     }
 
     // MARK: Uploads
@@ -348,11 +344,8 @@ struct ContentWorker {
             // The publisher may have intact copies of chunks that are corrupt here.
             repair(release.manifest)
         } else {
-            if let manifest = try? Manifest(decoding: bytes),
-                ContentSpace(contentStore).shortfall(of: manifest, id: release.manifest) > 0
-            {
-                endUploads(through: release)
-            }
+            // This upload replaces the earlier ones, and takes over their files.
+            endUploads(through: release)
             try store(release.manifest, bytes, channel: release.channel)
             download(release, base: rollout.channels[release.channel]?.activeManifest)
             beginTransfer(release.manifest)
@@ -370,8 +363,7 @@ struct ContentWorker {
             guard rollout.release(with: manifest) == nil, manifest != published.manifest else {
                 continue
             }
-            exchange.forget(manifest)
-            contentStore.dropUnfinished(manifest)
+            suspend(manifest)
         }
         reportUploads(of: published.channel)
     }

@@ -13,7 +13,7 @@ package struct ServedChannel: Sendable {
 
     /// Nil if the channel has no active release on disk.
     ///
-    /// - Parameter trees: the directories served so far, whose files need not be verified again.
+    /// - Parameter trees: the directories served so far, whose indexes need not be built again.
     init?(
         _ name: String, _ rollout: ChannelRollout, contentStore: DiskContentStore,
         trees: [Digest: ServedTree]
@@ -24,7 +24,9 @@ package struct ServedChannel: Sendable {
             guard seen.insert(manifest).inserted, let layout = contentStore.layout(manifest),
                 let folder = contentStore.folder(manifest)
             else { return nil }
-            let tree = trees[manifest] ?? ServedTree(manifest, layout, folder: folder)
+            let tree =
+                trees[manifest]
+                ?? ServedTree(manifest, layout, folder: folder, stamps: contentStore.stamps)
             return ServedRelease(number: number, tree: tree, damaged: damaged)
         }
         guard let number = rollout.active, let manifest = rollout.activeManifest,
@@ -41,13 +43,14 @@ package struct ServedRelease: Sendable {
         /// The path relative to the release's directory.
         package let path: String
         package let byteCount: Int
-        /// A hash of its content: equal on every server.
-        package let etag: String
         /// Whether it is known to be damaged, and awaits repair.
         package let isDamaged: Bool
         let tree: ServedTree
         /// Its position in the manifest.
         let index: Int
+
+        /// A hash of its content: equal on every server.
+        package var etag: String { tree.layout.etag(ofFile: index) }
     }
 
     package let number: ReleaseNumber
@@ -71,7 +74,7 @@ package struct ServedRelease: Sendable {
         let file = files[index]
         return File(
             path: file.path, byteCount: Int(clamping: file.byteCount),
-            etag: tree.layout.etags[index], isDamaged: damaged.contains(tree.path(index)),
+            isDamaged: !damaged.isEmpty && damaged.contains(tree.path(index)),
             tree: tree, index: index)
     }
 
@@ -96,14 +99,14 @@ final class ServedTree: Sendable {
     let manifest: Digest
     let layout: Layout
     let unicodePaths = UnicodePathIndex()
-    /// Each file's metadata when it was last verified, by index. A new process starts with none.
-    let stamps = Mutex<[Int: FileStamp]>([:])
+    let stamps: StampTable
     private let folder: String
 
-    init(_ manifest: Digest, _ layout: Layout, folder: String) {
+    init(_ manifest: Digest, _ layout: Layout, folder: String, stamps: StampTable) {
         self.manifest = manifest
         self.layout = layout
         self.folder = folder
+        self.stamps = stamps
     }
 
     func path(_ index: Int) -> String { "\(folder)/\(layout.manifest.files[index].path)" }

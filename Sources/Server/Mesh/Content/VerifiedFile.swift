@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Dispatch
-internal import MeshContent
 internal import MeshContentStore
 internal import Synchronization
 
@@ -26,23 +25,22 @@ package struct VerifiedFile: Sendable {
 
     init(_ file: ServedRelease.File, queue: ContentQueue) throws(ServedFileError) {
         guard !file.isDamaged else { throw .damaged }
-        let entry = file.tree.layout.manifest.files[file.index]
+        let tree: ServedTree = file.tree
         do throws(ReleaseFile.Failure) {
-            handle = try ReleaseFile(entry, at: file.tree.path(file.index))
+            handle = try ReleaseFile(
+                file.index, of: tree.layout, at: tree.path(file.index), stamps: tree.stamps)
         } catch { throw Self.report(error, of: file, to: queue) }
         self.file = file
         self.queue = queue
     }
 
     /// Whether the file is unchanged since it was last found intact. If not, call `verify`.
-    package var isVerified: Bool { handle.has(stamp) }
-
-    private var stamp: FileStamp? { file.tree.stamps.withLock { $0[file.index] } }
+    package var isVerified: Bool { handle.verifiedStamp != nil }
 
     /// Returns a function that checks with one system call that the verified file is unchanged.
     package func watch() -> (@Sendable () -> Bool)? {
-        guard let stamp else { return nil }
-        return { [path = file.tree.path(file.index)] in stamp.matches(fileAt: path) }
+        guard let stamp = handle.verifiedStamp else { return nil }
+        return { [path = file.tree.path(file.index)] in FileStamp(fileAt: path) == stamp }
     }
 
     /// Checks the whole file. The check of a large one only starts; `read` is safe meanwhile.
@@ -58,8 +56,7 @@ package struct VerifiedFile: Sendable {
         // An earlier request in the queue may have checked the same file.
         if isVerified { return nil }
         do throws(ReleaseFile.Failure) {
-            let stamp = try handle.verify()
-            file.tree.stamps.withLock { $0[file.index] = stamp }
+            try handle.verify()
             return nil
         } catch { return Self.report(error, of: file, to: queue) }
     }
@@ -81,7 +78,7 @@ package struct VerifiedFile: Sendable {
     private func read(
         _ cursor: inout ReleaseFile.Cursor
     ) throws(ServedFileError) -> ArraySlice<UInt8>? {
-        do throws(ReleaseFile.Failure) { return try handle.read(&cursor, verified: stamp) } catch {
+        do throws(ReleaseFile.Failure) { return try handle.read(&cursor) } catch {
             throw Self.report(error, of: file, to: queue)
         }
     }

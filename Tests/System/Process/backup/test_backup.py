@@ -438,9 +438,9 @@ class InAMesh(Fixture):
         self.assertEqual(copy.admin("GET", "/content/web/").body, b"second")
         unpacked.mkdir()
         subprocess.run(["tar", "-xf", full, "-C", unpacked], check=True)
+        self.assertFalse((unpacked / "content/.cache").exists())
         for top in (copy.data, unpacked):
-            subprocess.run(
-                ["diff", "-r", "--no-dereference", top / "content", self.centre.data / "content"], check=True
-            )
+            folders = [top / "content", self.centre.data / "content"]
+            subprocess.run(["diff", "-r", "--no-dereference", "--exclude=.cache", *folders], check=True)
             status = (top / "content/web/active" / LONG_NAME).stat()
             self.assertEqual((status.st_nlink, stat.S_IMODE(status.st_mode)), (2, 0o444))
