@@ -36,7 +36,7 @@ TIMED = {
     **{name: f"tools/bench {name}" for name in PLAIN},
     "snapshot": "tools/bench snapshot",
     "import": "tools/bench import csv xlsx",
-    "content": "tools/bench content serve lan rollout",
+    "content": "tools/bench content",
     # The page does not use this step's idle figures, for which one second is too short.
     "big": "env BENCH_SECONDS=1 tools/bench big",
     "rotation": "env BENCH_ROLES=enrol tools/bench rotation",

@@ -3,7 +3,8 @@
 """What an update costs on the link between the centre and a shop; 'tools/bench deltas' calls it.
 
 The updates are a minified bundle and a C program, each rebuilt with one more function, one changed file of 5,000,
-and the repeated import of 10,000 rows. 'deltas OLD NEW' measures two versions of your own file instead.
+the repeated import of 10,000 rows, and a web application of which the shop has missed ten releases.
+'deltas OLD NEW' measures two versions of your own file instead.
 Bytes are the link's TCP payload in both directions, including the signed release, status reports and keep-alives.
 The last line is one JSON object.
 """
@@ -16,6 +17,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 from benchbed import Bed, product_rows, say
@@ -36,6 +38,19 @@ BUNDLE_CHANGE = """
 function discount(price, percent) { return Math.round(price * (100 - percent)) / 100; }
 window.offers = [discount(450, 10), discount(990, 20), discount(120, 5), discount];
 """
+# Each release of the web application adds one of these modules, which also shifts the minified names.
+FEATURES = [
+    "controls/OrbitControls",
+    "loaders/OBJLoader",
+    "controls/DragControls",
+    "loaders/MTLLoader",
+    "controls/TrackballControls",
+    "loaders/GLTFLoader",
+    "controls/FlyControls",
+    "loaders/DDSLoader",
+    "controls/TransformControls",
+    "loaders/BVHLoader",
+]
 PROGRAM = """
 #include <sqlite3.h>
 #include <stdio.h>
@@ -66,6 +81,10 @@ def link_bytes(server: Server) -> dict[tuple[str, str], int]:
     return links
 
 
+def is_active(link: Path, release: str) -> bool:
+    return link.is_symlink() and link.readlink().name == release
+
+
 class Link:
     """A centre and one shop."""
 
@@ -74,8 +93,20 @@ class Link:
         self.centre: Server = bed.mesh.join("centre")
         self.shop: Server = bed.mesh.join("shop", "shop")
         self.centre.start("--store-volatile")
+        self.start_shop()
+
+    def start_shop(self) -> None:
         self.shop.start("--store-volatile", "--mesh-seeds", self.centre.address)
         self.shop.wait_until_caught_up()
+
+    def cost_of_return(self, arrival: Callable[[], None]) -> int:
+        """Starts the stopped shop, and counts from its first byte."""
+        self.start_shop()
+        arrival()
+        time.sleep(SETTLE_SECONDS)
+        if "link_ended" in self.shop.log.read_text():
+            sys.exit(f"a link ended during the measurement: {self.shop.log.read_text()[-2000:]}")
+        return sum(link_bytes(self.shop).values())
 
     def cost(self, update: Callable[[], None]) -> int:
         before = link_bytes(self.shop)
@@ -87,9 +118,15 @@ class Link:
         return sum(after.values()) - sum(before.values())
 
     def publish(self, channel: str, folder: Path) -> None:
-        release = self.centre.ctl("content", "publish", channel, folder, "--keys=keys").stdout.split()[-1]
+        self.await_release(channel, self.sign(channel, folder), folder)
+
+    def sign(self, channel: str, folder: Path) -> str:
+        """Publishes at the centre, and returns the release's number."""
+        return self.centre.ctl("content", "publish", channel, folder, "--keys=keys").stdout.split()[-1]
+
+    def await_release(self, channel: str, release: str, folder: Path) -> None:
         active = self.shop.data / "content" / channel / "active"
-        eventually(lambda: active.is_symlink() and active.readlink().name == release, "the release", 600)
+        eventually(partial(is_active, active, release), "the release", 600)
         subprocess.run(["diff", "-rq", folder, active], check=True)
 
     def import_rows(self, table: Path) -> None:
@@ -106,6 +143,22 @@ def build_bundle(folder: Path, source: str) -> Path:
     return next(folder.iterdir())
 
 
+def build_application(folder: Path, features: list[str]) -> list[Path]:
+    """Returns the page, a bundle with a stem in its name, and one that has only a hash for a name."""
+    three = "/usr/share/javascript/three"
+    viewer = f'import * as three from "{three}/build/three.module.js"; window.features = [three];\n'
+    for number, feature in enumerate(features):
+        viewer += f'import * as f{number} from "{three}/examples/jsm/{feature}.js"; window.features.push(f{number});\n'
+    shell = "".join(line for line in BUNDLE.splitlines(keepends=True) if "three" not in line)
+    shell += f"window.shop = {{lodash, jquery, features: {json.dumps(features)}}};"
+    main = build_bundle(folder / "assets", shell)
+    chunk = build_bundle(folder / "chunks", viewer)
+    chunk = chunk.rename(chunk.with_name(chunk.name.removeprefix("main-")))
+    page = folder / "index.html"
+    page.write_text("".join(f'<script src="{path.relative_to(folder)}"></script>\n' for path in (main, chunk)))
+    return [page, main, chunk]
+
+
 def build_program(folder: Path, source: str) -> Path:
     folder.mkdir()
     options = ["-O2", "-s", "-o", str(folder / "till"), "-xc", "-", "-l:libsqlite3.a", "-l:libzstd.a", "-lm"]
@@ -118,15 +171,49 @@ def copy_file(folder: Path, source: str) -> Path:
     return shutil.copyfile(source, folder / "file")
 
 
+def zstd_patch_bytes(old: Path, new: Path) -> int:
+    return len(subprocess.run(["zstd", "-9", "-c", f"--patch-from={old}", new], capture_output=True, check=True).stdout)
+
+
 def rebuilt(link: Link, name: str, build: Callable[[Path, str], Path], before: str, after: str) -> Figures:
     old = build(link.bed.folder / f"{name}-old", before)
     new = build(link.bed.folder / f"{name}-new", after)
-    patch = subprocess.run(["zstd", "-9", "-c", f"--patch-from={old}", new], capture_output=True, check=True).stdout
     return {
         "file_bytes": new.stat().st_size,
         "first_bytes": link.cost(lambda: link.publish(name, old.parent)),
         "update_bytes": link.cost(lambda: link.publish(name, new.parent)),
-        "zstd_bytes": len(patch),
+        "zstd_bytes": zstd_patch_bytes(old, new),
+    }
+
+
+def missed_releases(link: Link) -> Figures:
+    """zstd is told which files belong together, and has no handshake, signatures or manifest to send."""
+    folders = [link.bed.folder / f"application-{count}" for count in range(len(FEATURES) + 1)]
+    builds = [build_application(folder, FEATURES[:count]) for count, folder in enumerate(folders)]
+    first = link.cost(lambda: link.publish("application", folders[0]))
+
+    def is_reported() -> bool:
+        channel = link.centre.admin("GET", "/v1/content").json()["channels"][0]
+        return any(server["node"] == "shop" and server.get("active") for server in channel["servers"])
+
+    eventually(is_reported, "the shop's report")
+    link.shop.stop()
+    idle = link.cost_of_return(lambda: link.shop.wait_for_log("Link up"))
+    link.shop.stop()
+    active = link.centre.data / "content/application/active"
+    for folder in folders[1:]:
+        release = link.sign("application", folder)
+        # The centre removes old releases as it activates new ones.
+        eventually(partial(is_active, active, release), "the centre's activation")
+    update = link.cost_of_return(lambda: link.await_release("application", release, folders[-1]))
+    zstd = sum(map(zstd_patch_bytes, builds[0], builds[-1]))
+    return {
+        "ratio_to_zstd": round(update / zstd, 2),
+        "file_bytes": sum(path.stat().st_size for path in builds[-1]),
+        "first_bytes": first,
+        "update_bytes": update,
+        "zstd_bytes": zstd,
+        "return_without_release_bytes": idle,
     }
 
 
@@ -156,6 +243,7 @@ def main() -> None:
         "binary": lambda link: rebuilt(link, "binary", build_program, PROGRAM, PROGRAM + PROGRAM_CHANGE),
         "one_of_5000": one_of_many,
         "unchanged_import": unchanged_import,
+        "ten_missed": missed_releases,
     }
     match sys.argv[1:]:
         case [old, new]:
