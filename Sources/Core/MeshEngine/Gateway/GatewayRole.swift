@@ -94,7 +94,7 @@ struct GatewayRole {
         for log in logs { monitor.progressed(.upload(log), now: now) }
     }
 
-    /// Releases are fetched one at a time, so progress on one release counts for all of them.
+    /// Releases take turns on one link, so progress on one release counts for all of them.
     mutating func downloading(_ current: [Digest: UInt64], now: Instant) {
         if current.contains(where: { $0.value > (releaseBytes[$0.key] ?? $0.value) }) {
             for manifest in current.keys { monitor.progressed(.release(manifest), now: now) }

@@ -2,7 +2,7 @@
 
 internal import MeshCore
 
-/// Limits unacknowledged bulk data, so that it fills a line but hardly delays the line's other uses.
+/// Limits unacknowledged bulk data, so that it fills a line but hardly delays its other users.
 ///
 /// Once a round trip, the window is set to what the measured rate needs for the queue that
 /// `QueueDelay` allows. Now and then it drains, to find out how much of the queue is its own.
@@ -104,7 +104,7 @@ struct SendWindow {
 
     private mutating func resize(after period: Period, with sample: QueueDelay.Sample, now: Instant)
     {
-        let rate: Double = Double(period.bytes) / now.since(period.start).seconds
+        let rate = Double(period.bytes) / now.since(period.start).seconds
         var estimate: QueueDelay = delay ?? QueueDelay(sample, now: now)
         let queue: Duration = estimate.measure(sample, isDrained: period.isDrained, now: now)
         delay = estimate

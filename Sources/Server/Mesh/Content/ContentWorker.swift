@@ -325,7 +325,7 @@ struct ContentWorker {
     {
         let store: DiskContentStore = contentStore
         try store.begin(id, bytes, channel: channel) { layout in
-            let candidates = rollout.evictable(at: time).sorted { $0.created < $1.created }
+            let candidates = rollout.evictable(at: time)
             let chosen = ContentSpace(store).evictions(
                 for: layout, among: candidates.map(\.manifest))
             evict(Array(candidates.prefix(chosen.count)))
