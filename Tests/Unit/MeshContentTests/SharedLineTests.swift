@@ -94,21 +94,22 @@ import Testing
         #expect(world.wanBytes < (1 << 20) + 140_000)
     }
 
-    @Test(arguments: ["rate", "line", "sender"])
-    func `blame the sender only if it is silent`(cause: String) throws {
-        if cause == "rate" { world.servers[1].exchange.wanBytesPerSecond = 100 }
-        if cause == "line" { world.line = (8_000, .milliseconds(30)) }
-        if cause == "sender" {
-            world.intercept = { message in
-                if case .give = message { return nil }
-                return message
-            }
-        }
+    @Test(arguments: [false, true])
+    func `call a release incomplete only at the gateway, and if chunks are lost`(areLost: Bool)
+        throws
+    {
+        let neighbour: Int = world.add("s1")
+        if !areLost { world.line = (4_000, .milliseconds(30)) }
         world.link(0, 1)
+        world.link(1, neighbour)
         let manifest: Digest = try startFilm(megabytes: 1)
-        world.run(for: .seconds(35))
-        let expected: DownloadObstacle = cause == "sender" ? .unanswered : .queued
-        #expect(DownloadObstacle(manifest, in: world.servers[1].exchange) == expected)
+        if areLost { world.servers[0].store.chunks[manifest] = [:] }
+        world.download(neighbour, manifest)
+        world.run(for: .seconds(5))
+        let atGateway = DownloadObstacle(manifest, in: world.servers[1].exchange)
+        let atNeighbour = DownloadObstacle(manifest, in: world.servers[neighbour].exchange)
+        #expect(atGateway.description.hasPrefix(areLost ? "incomplete" : "waiting"))
+        #expect(atNeighbour == .awaitingGateway)
     }
 
     @Test func `remember the latest offers of releases that are not wanted yet`() {

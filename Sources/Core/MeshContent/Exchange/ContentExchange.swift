@@ -100,14 +100,6 @@ package struct ContentExchange: Sendable {
         return chunks.members().map { layout.chunks[$0].id }
     }
 
-    /// Whether a peer that offers a release is sending other data, or the rate limit holds it back.
-    func isQueued(_ manifest: Digest) -> Bool {
-        peers.values.contains { peer in
-            peer.inventory.trustedOffer(of: manifest, tuning) != nil
-                && (peer.window.isFlowing || !peer.isLAN && !scheduler.hasBudget)
-        }
-    }
-
     // MARK: Links and time
 
     package mutating func linkUp(_ link: UInt64, _ certificate: Certificate, isLAN: Bool) {

@@ -23,7 +23,7 @@ struct RequestScheduler {
         refilledAt = now
     }
 
-    var hasBudget: Bool { bytesPerSecond == nil || budget > 0 }
+    private var hasBudget: Bool { bytesPerSecond == nil || budget > 0 }
 
     mutating func refill(at now: Instant) {
         let rate: Int = bytesPerSecond ?? 0

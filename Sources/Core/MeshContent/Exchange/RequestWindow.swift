@@ -26,8 +26,6 @@ struct RequestWindow {
     private static let slackSeconds: Double = 0.125
     /// A period lasts eight times its lowest latency, within these bounds.
     private static let periodSeconds: ClosedRange<Double> = 2...16
-    /// The largest response takes less than this at 64 kbit/s.
-    private static let silenceMax: Duration = .seconds(25)
 
     private let tuning: ContentTuning
     private let isLAN: Bool
@@ -37,9 +35,6 @@ struct RequestWindow {
     private var periodStart: Instant?
     private var lowestLatencySeconds: Double?
     private var lastProgress: Instant?
-    /// Since when a response has been awaited. A timeout does not reset it.
-    private var awaitedSince: Instant?
-    private var isSilent: Bool = false
 
     init(isLAN: Bool, tuning: ContentTuning) {
         self.tuning = tuning
@@ -49,8 +44,6 @@ struct RequestWindow {
 
     /// The size at which a request for chunks is full.
     var requestBytes: Int { min(limit / 4, tuning.requestBytesMax) }
-    /// Whether requests are outstanding, and the peer has been answering.
-    var isFlowing: Bool { !requests.isEmpty && !isSilent }
     var outstanding: [Request] { Array(requests.values) }
 
     /// A download without an outstanding request may exceed the limit a little, so that its round
@@ -66,21 +59,17 @@ struct RequestWindow {
     mutating func add(_ request: Request, id: UInt32) {
         requests[id] = request
         bytesInFlight += request.byteCount
-        awaitedSince = awaitedSince ?? request.sentAt
     }
 
     /// Removes the request that a response names, and adapts the limit to its latency.
     mutating func complete(_ id: UInt32, at now: Instant) -> Request? {
         guard let request = remove(id) else { return nil }
-        awaitedSince = requests.isEmpty ? nil : now
-        isSilent = false
         if !isLAN, request.sentAt >= periodStart ?? request.sentAt { adapt(to: request, at: now) }
         return request
     }
 
     /// Removes and returns the requests that have timed out.
     mutating func tick(_ now: Instant) -> [Request] {
-        isSilent = now.since(awaitedSince ?? now) > Self.silenceMax
         if !isLAN, isPeriodOver(at: now) {
             periodStart = now
             lowestLatencySeconds = nil

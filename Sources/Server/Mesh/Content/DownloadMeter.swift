@@ -36,7 +36,7 @@ struct DownloadMeter {
         }
         let obstacle = DownloadObstacle(manifest, in: exchange)
         // Each change of the reason writes a status record, so a short pause is not reported.
-        let isPause: Bool = obstacle == .unanswered || obstacle == .queued
+        let isPause: Bool = obstacle == .unanswered || obstacle == .awaitingGateway
         let threshold: Duration = isPause ? .seconds(30) : .seconds(2)
         stall = now.since(advancedAt ?? now) >= threshold ? obstacle.description : nil
     }
