@@ -175,6 +175,23 @@ private struct Rebuild {
         #expect(same == part && other.isEmpty && store.patches.isEmpty)
     }
 
+    @Test func `is requested from the gap when a part overtakes another`() throws {
+        let rebuild = try Rebuild()
+        let world: ContentWorld = rebuild.world
+        var requested: [Int] = []
+        world.intercept = { message in
+            guard case .getPatch(_, let delta, let part) = message, !delta.chunks.isEmpty else {
+                return message
+            }
+            requested.append(part)
+            return requested == [0, 1] ? nil : message
+        }
+        world.link(0, 1)
+        world.run(steps: 100)
+        #expect(requested == [0, 1, 2, 1, 2])
+        #expect(world.servers[1].complete == [rebuild.new])
+    }
+
     @Test func `has its stored parts removed if it fails`() throws {
         let rebuild = try Rebuild()
         rebuild.restartBeforeLastPart()
@@ -396,23 +413,6 @@ private struct Rebuild {
         ])
         let new: Manifest = manifest(["x.js": 9_000])
         #expect(FilePairing(from: old, to: new).predecessors(of: new.files[0]) == [2, 1, 3])
-    }
-
-    @Test func `tries few patches of a new film, and still that of the script after it`() throws {
-        let new: Layout = try layout(["film.mp4": Array(0..<256), "main.js": [256]])
-        let id: Digest = Digest.zero
-        var queue = DeltaQueue(
-            (0...256).map { Delta(.chunks([$0..<($0 + 1)], base: [0..<1]), of: id, base: id) })
-        var wanted = ChunkSet()
-        wanted.insert(0..<257)
-        var tried: [Int] = []
-        queue.advance(wanted: wanted, of: new)
-        while let delta = queue.current?.delta {
-            tried += delta.chunks
-            queue.endCurrent()
-            queue.advance(wanted: wanted, of: new)
-        }
-        #expect(tried.count == 13 && tried.last == 256 && queue.reserved.members().isEmpty)
     }
 
     @Test func `follows an edit that has moved within a large file`() throws {

@@ -2,9 +2,6 @@
 
 /// The deltas that a release's download has yet to try. It fetches one at a time, which limits its
 /// memory, and tries each only once.
-///
-/// A delta that fails still costs the sender a computation. So after a run of failures, half as
-/// many again are skipped if they have the same types of files: a gigabyte of video takes a dozen.
 struct DeltaQueue {
     /// A patch for less could hardly save the bytes of its request, and may cost a round trip.
     private static let targetBytesMin: Int = 256
@@ -14,10 +11,6 @@ struct DeltaQueue {
     private(set) var reserved: ChunkSet = ChunkSet()
     private var pending: ArraySlice<Delta>
     private var ended: [Delta] = []
-    /// The deltas that were tried or skipped since one last succeeded, and their file extensions.
-    private var fruitless: Int = 0
-    private var fruitlessExtensions: Set<String> = []
-    private var skipsLeft: Int = 0
 
     init(_ deltas: [Delta] = []) {
         pending = deltas[...]
@@ -44,8 +37,7 @@ struct DeltaQueue {
             for chunk in planned.chunks { reserved.remove(chunk) }
             let chunks: [Int] = planned.chunks.filter(wanted.contains)
             let byteCount: Int = layout.byteCount(of: chunks)
-            guard byteCount >= Self.targetBytesMin, case .chunks(_, let base) = planned.subject,
-                admit(chunks, of: layout)
+            guard byteCount >= Self.targetBytesMin, case .chunks(_, let base) = planned.subject
             else { continue }
             for chunk in chunks { reserved.insert(chunk) }
             let subject: Delta.Subject = .chunks(chunks.ranges, base: base)
@@ -62,24 +54,6 @@ struct DeltaQueue {
         current = nil
     }
 
-    mutating func recordSuccess() {
-        fruitless = 0
-        fruitlessExtensions = []
-        skipsLeft = 0
-    }
-
     /// Returns the deltas whose stored parts are no longer needed.
     mutating func takeEnded() -> [Delta] { exchange(&ended, with: []) }
-
-    /// Returns whether to try a target, which counts as fruitless until `recordSuccess`.
-    private mutating func admit(_ chunks: [Int], of layout: Layout) -> Bool {
-        let files: Set<Int> = Set(chunks.compactMap { layout.positions[$0].first?.file })
-        let paths: [String] = files.map { layout.manifest.files[$0].path }
-        let extensions: Set<String> = Set(paths.map(FilePairing.fileExtension))
-        let isSkipped: Bool = skipsLeft > 0 && extensions.isSubset(of: fruitlessExtensions)
-        fruitless += 1
-        fruitlessExtensions.formUnion(extensions)
-        skipsLeft = isSkipped ? skipsLeft - 1 : fruitless / 2
-        return !isSkipped
-    }
 }

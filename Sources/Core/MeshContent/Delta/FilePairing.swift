@@ -84,7 +84,7 @@ struct FilePairing {
         return keys
     }
 
-    static func fileExtension(of path: String) -> String {
+    private static func fileExtension(of path: String) -> String {
         let name = path.utf8.split(separator: UInt8(ascii: "/")).last
         let parts = name?.split(separator: UInt8(ascii: ".")).dropFirst()
         return parts?.last.map { String(decoding: $0, as: UTF8.self) } ?? ""

@@ -67,7 +67,8 @@ struct PatchDownload {
     ) -> Progress {
         guard part == receivedParts else {
             counters.add(.answerLate)
-            requeue(part)
+            // The gap is requested too, or this part would be fetched in a loop until it closes.
+            if part > receivedParts { requeue(receivedParts) }
             return .incomplete
         }
         guard case .patch(let data, let size) = response, size <= bytesMax else {

@@ -90,7 +90,6 @@ struct ReleaseDownload {
                 return nil
             }
             if let target = DeltaCodec.apply(patch, to: base, byteCount: bytesMax) {
-                deltas.recordSuccess()
                 return target
             }
             counters.add(.deltaWrong)
