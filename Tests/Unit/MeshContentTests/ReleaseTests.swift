@@ -168,6 +168,12 @@ struct Channel {
         #expect(throws: ReleaseError.self) { try Manifest(decoding: manifest.encoded) }
     }
 
+    @Test(arguments: ["con.\u{301}x", "con/\u{301}x", "\u{600}/con", "console.txt", ".con"])
+    func `with a path that only resembles a device is accepted`(path: String) throws {
+        let manifest = Manifest(channel: "menu", files: [file(path)])
+        #expect(try Manifest(decoding: manifest.encoded).files.count == 1)
+    }
+
     @Test func `with colliding file or directory paths is rejected`() {
         for pair in [["a", "A"], ["a", "a"], ["a/b", "a"], ["A/b", "a"]] {
             let manifest = Manifest(channel: "menu", files: pair.map { file($0) })

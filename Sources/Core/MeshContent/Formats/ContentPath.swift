@@ -13,7 +13,7 @@ package enum ContentPath {
         guard (1...ContentSpecification.pathBytesMax).contains(bytes.count) else {
             return "a path has 1 to \(ContentSpecification.pathBytesMax) bytes"
         }
-        guard String(validating: bytes, as: UTF8.self) != nil else { return "not UTF-8" }
+        guard let text = String(validating: bytes, as: UTF8.self) else { return "not UTF-8" }
         if bytes.contains(where: { $0 < 0x20 || $0 == 0x7f || $0 == 0x5c }) {
             return "control characters and backslashes are not allowed"
         }
@@ -25,14 +25,20 @@ package enum ContentPath {
             if part.elementsEqual([0x2e]) || part.elementsEqual([0x2e, 0x2e]) {
                 return "'.' and '..' are not allowed"
             }
+            // The bytes rule out most names cheaply. The format's rule is on characters, where a
+            // combining mark hides the dot or slash before it.
             let stem: ArraySlice<UInt8> = part.prefix { $0 != 0x2e }
-            if stem.count <= 4,
-                windowsDevices.contains(String(decoding: stem, as: UTF8.self).lowercased())
+            if stem.count <= 4, isDevice(String(decoding: stem, as: UTF8.self)[...]),
+                text.split(separator: "/").contains(where: isDevice)
             {
                 return "the name of a device"
             }
         }
         return nil
+    }
+
+    private static func isDevice(_ name: Substring) -> Bool {
+        windowsDevices.contains(name.prefix { $0 != "." }.lowercased())
     }
 
     /// Paths with the same folded form collide on a case-insensitive file system.
