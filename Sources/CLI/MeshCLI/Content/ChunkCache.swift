@@ -17,11 +17,10 @@ struct ChunkCache {
     private static let version: UInt8 = 1
     private static let directoriesMax: Int = 32
     private static let bytesMax: Int = ContentSpecification.manifestBytesMax
-    /// The types of ext4, XFS, Btrfs, ZFS, F2FS, bcachefs, tmpfs and overlayfs. On others, the
-    /// change time may follow another machine's clock, be cached, or copy the modification time.
+    /// The types of ext4, XFS, Btrfs, ZFS, F2FS, bcachefs and overlayfs. On others, the change time
+    /// may follow another machine's clock, be cached, or miss a write through `mmap`, as on tmpfs.
     private static let reliableFileSystems: [UInt32] = [
-        0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1, 0xf2f5_2010, 0xca45_1a4e, 0x0102_1994,
-        0x794c_7630,
+        0xef53, 0x5846_5342, 0x9123_683e, 0x2fc1_2fc1, 0xf2f5_2010, 0xca45_1a4e, 0x794c_7630,
     ]
 
     private let folder: String

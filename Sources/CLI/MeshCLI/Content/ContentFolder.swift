@@ -12,7 +12,7 @@ struct ContentFolder {
     /// The state of the directory before it was read.
     let snapshot: FolderSnapshot
     private let fallback: String?
-    private let cache: ChunkCache
+    let cache: ChunkCache
 
     /// Hashes the regular files that have changed. Of their modes, only the executable bit is kept.
     init(_ root: String, channel: String, options: FolderOptions) throws {

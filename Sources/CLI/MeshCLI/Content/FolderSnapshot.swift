@@ -15,9 +15,9 @@ struct FolderSnapshot {
         /// The change time, which also moves when a copy preserves the modification time.
         let changed: Double
 
-        fileprivate init(path: String, stamp: FileStamp, status: stat) {
+        fileprivate init(path: String, _ status: stat) {
             self.path = path
-            self.stamp = stamp
+            stamp = FileStamp(status)
             size = UInt64(clamping: status.st_size)
             isExecutable = status.st_mode & S_IXUSR != 0
             changed = Double(status.st_ctim.tv_sec) + Double(status.st_ctim.tv_nsec) / 1e9
@@ -56,14 +56,12 @@ struct FolderSnapshot {
                     excluded.append(path)
                     continue
                 }
-                let fullPath: String = "\(root)/\(path)"
-                // The stamp comes first, so that it is never newer than the change time beside it.
-                guard let stamp = FileStamp(fileAt: fullPath), lstat(fullPath, &status) == 0 else {
-                    throw Failure.system("read", fullPath)
+                guard lstat("\(root)/\(path)", &status) == 0 else {
+                    throw Failure.system("read", "\(root)/\(path)")
                 }
                 switch status.st_mode & S_IFMT {
                 case S_IFDIR: folders.append(path)
-                case S_IFREG: files.append(File(path: path, stamp: stamp, status: status))
+                case S_IFREG: files.append(File(path: path, status))
                 case S_IFLNK where options.skipLinks: break
                 case S_IFLNK:
                     throw Failure(
@@ -87,8 +85,10 @@ struct FolderSnapshot {
 
     /// Fails if a file has changed, appeared or vanished since, or is open for writing, such as a
     /// stalled copy. It sees only the processes that this user may inspect.
-    func check() throws {
+    func check(cache: ChunkCache) throws {
         let writer = openForWriting()
+        // A write that is under way, or goes through `mmap`, need not move the stamp again.
+        if writer != nil { cache.remove() }
         let changes: [String] = changes(to: try FolderSnapshot(root, options).files)
         let advice = "nothing was published; publish again when \(root) is complete"
         if let first = changes.min() {

@@ -98,7 +98,7 @@ enum Publication {
         let missing = try await begin(client, signed: signed.encoded, manifest: manifest)
         let indices = try chunkIndices(missing, of: source.layout.chunks.count)
         try await upload(indices, of: source, as: "\(signed.release.manifest)", to: client)
-        try source.snapshot.check()
+        try source.snapshot.check(cache: source.cache)
         _ = try await client.commitPublication(signed.encoded)
     }
 

@@ -84,7 +84,7 @@ struct Publish: KeyedCommand {
         let latest = try await Publication.latest(client, channel, root: root)
         let source = try ContentFolder(folder, channel: channel, options: files)
         try await source.snapshot.waitUntilQuiet()
-        try source.snapshot.check()
+        try source.snapshot.check(cache: source.cache)
         try confirmIfEmpty(source.manifest)
         try await warn(about: source, after: latest, client)
         let bytes = source.manifest.encoded

@@ -2,6 +2,7 @@
 """Folders as designers deliver them, published and fetched as a browser would."""
 
 import hashlib
+import mmap
 import os
 import re
 import time
@@ -126,6 +127,18 @@ class ChunkCache(unittest.TestCase):
             price.write_bytes(text)
             os.utime(price, ns=(before.st_atime_ns, before.st_mtime_ns))
             self.assertEqual(self.publish(), "4 B")
+
+    def test_a_file_that_was_hashed_while_open_for_writing_is_read_again(self):
+        self.prepare("offers", {"price": b"4.50"})
+        self.publish()
+        with (self.folder / "price").open("r+b") as file, mmap.mmap(file.fileno(), 0) as mapped:
+            # Only the first write to a mapped page moves the stamp.
+            mapped[:] = b"4.50"
+            time.sleep(0.15)
+            result = self.server.ctl("content", "publish", "offers", "offers", "--keys=keys", check=False)
+            self.assertIn("is still being written", result.stderr)
+            mapped[:] = b"4.60"
+        self.assertEqual(self.publish(), "4 B")
 
     def test_a_damaged_or_unusable_cache_costs_only_time(self):
         self.prepare("board", {"price": b"4.50"})
