@@ -147,6 +147,36 @@ import Testing
     }
 
     @Test(arguments: [false, true])
+    func `starts the hold time anew once it has learnt the fleet`(hasPilot: Bool) {
+        var rollout = restarted(stored: [4])
+        var release: Release = channel.release(6, stages: [.sites(["pilot"]), .all])
+        release.holdSeconds = 300
+        var fleet: [RolloutMember] = [member("hq", isCoordinator: true)]
+        func opens(at seconds: Int) -> Bool {
+            let now = RolloutTime(
+                monotonic: time.monotonic.advanced(by: .seconds(seconds)), local: time.local)
+            return rollout.step(.tick(sitePeers: [], fleet: fleet), at: now)
+                .contains(.decide(StageDecision(channel: "menu", release: number(6), stage: 1)))
+        }
+        let status = ChannelProgress(
+            channel: "menu", active: number(6), target: number(6), phase: .active, storedBytes: 1,
+            totalBytes: 1)
+        let records: [RolloutRecord] = [
+            .release(channel.sign(release)), .status(member("pilot").node, [status]),
+        ]
+        _ = rollout.step(.records(records), at: time)
+        _ = rollout.step(.refilling(true), at: time)
+        #expect(!opens(at: 0))
+        #expect(!opens(at: 900))
+        _ = rollout.step(.refilling(false), at: time)
+        #expect(!opens(at: 1000))
+        if hasPilot { fleet.append(member("pilot")) }
+        #expect(!opens(at: 1299))
+        #expect(opens(at: 1300) == !hasPilot)
+        #expect(opens(at: 1599))
+    }
+
+    @Test(arguments: [false, true])
     func `keeps partial files at an activation only for a download to come`(isOneToCome: Bool) {
         var rollout = restarted(stored: [4, 6])
         var scheduled: Release = channel.release(8, manifest: files(8))

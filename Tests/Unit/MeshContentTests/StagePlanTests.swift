@@ -49,9 +49,13 @@ import Testing
         #expect(try sizes([.percent(100)], fleet(shops: 4)) == [4, 1])
     }
 
-    @Test func `leave out a percentage for which no shop remains`() {
-        #expect(
-            plan([.sites(["s0"]), .percent(10)], fleet(shops: 1)).stages == [.sites(["s0"]), .all])
+    @Test func `keep a percentage for which no shop is known`() {
+        let unknown: StagePlan = plan([.percent(10)], [])
+        #expect(unknown.stages == [.percent(10), .all])
+        #expect(unknown.vacant == [.percent(10)])
+        let exhausted: StagePlan = plan([.sites(["s0"]), .percent(10)], fleet(shops: 1))
+        #expect(exhausted.stages == [.sites(["s0"]), .percent(10), .all])
+        #expect(exhausted.vacant.isEmpty)
     }
 
     @Test func `do not depend on the order of the fleet`() {

@@ -55,12 +55,9 @@ struct StageResolution {
     /// must confirm. A script gets only a warning, for compatibility.
     func confirm(isDryRun: Bool) throws {
         guard let plan else { return }
-        for (index, step) in plan.steps.enumerated() {
-            let origin: String = step.stage == step.requested ? "" : " (for \(step.requested))"
-            Console.report("stage \(index + 1) of \(plan.steps.count): \(step.stage)\(origin)")
-        }
-        for stage in requested where !plan.steps.contains(where: { $0.requested == stage }) {
-            Console.report("left out the stage \(stage), because no site remains for it")
+        for (index, stage) in stages.enumerated() {
+            let origin: String = stage == requested[index] ? "" : " (for \(requested[index]))"
+            Console.report("stage \(index + 1) of \(stages.count): \(stage)\(origin)")
         }
         for stage in plan.vacant {
             Console.report(

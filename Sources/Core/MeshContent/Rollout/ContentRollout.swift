@@ -99,6 +99,7 @@ package struct ContentRollout: Sendable {
             server = member
             for name in Array(channels.keys) { self[name].server = member }
         case .owns(let sitesOfOwnShard): coordinator.owned = sitesOfOwnShard
+        case .refilling(let isRefilling): coordinator.isRefilling = isRefilling
         case .uploads(let name, let manifests): self[name].uploads = manifests
         case .downloadProgress(let name, let manifest, let bytes, let stall):
             self[name].downloadProgressed(manifest, bytes: bytes, stall: stall)

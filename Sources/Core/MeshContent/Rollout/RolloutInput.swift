@@ -17,6 +17,8 @@ package enum RolloutInput: Sendable {
     case regrouped(RolloutMember)
     /// The ranges of sites that this server's shard of the centre owns; nil if it sees every site.
     case owns([SiteRange]?)
+    /// Whether this server is new, restored or rebuilt, and has not caught up with the mesh since.
+    case refilling(Bool)
     /// The manifests that publishers are uploading. Their files are never removed.
     case uploads(channel: String, manifests: Set<Digest>)
     /// A download's progress, and the reason if it has stalled.

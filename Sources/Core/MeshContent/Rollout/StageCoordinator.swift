@@ -5,19 +5,20 @@ internal import MeshTrust
 
 /// A central server's part in staged rollouts: it opens the next stage once the previous one has
 /// been healthy for the hold time, and halts the rollout if a server there rejects the release.
-/// A stage without servers lasts the hold time too, in which an operator can correct a mistake and
-/// a new central server learns the fleet.
+/// A stage without servers lasts the hold time too, in which an operator can correct a mistake.
 ///
 /// In a sharded centre each shard sees only its own sites, so a stage opens once all have voted.
 struct StageCoordinator: Sendable {
     /// How long to wait for a decision to come back as a record before writing it again.
     private static let retryDelay = Duration.seconds(5)
 
-    private var healthySince: [StageDecision: Instant] = [:]
+    private var healthySince: [StageDecision: (time: Instant, isEmpty: Bool)] = [:]
     private var writtenAt: [StageDecision: Instant] = [:]
 
     /// The ranges of sites that this server's shard owns; nil if it sees every site.
     var owned: [SiteRange]?
+    /// Whether this server may not know the whole fleet yet, so that a stage may only seem empty.
+    var isRefilling: Bool = false
 
     /// Returns the decisions to write now.
     ///
@@ -26,7 +27,7 @@ struct StageCoordinator: Sendable {
         _ pending: [(release: Release, stage: Int)], halts: [StageDecision], fleet: [RolloutMember],
         statuses: [NodeID: [ChannelProgress]], recorded: Set<StageDecision>, at now: Instant
     ) -> [StageDecision] {
-        var healthy: [StageDecision: Instant] = [:]
+        var healthy: [StageDecision: (time: Instant, isEmpty: Bool)] = [:]
         var decisions: [StageDecision] = halts
         // The fleet always includes this server, so an empty list means that it could not be read.
         for (release, stage) in pending where !fleet.isEmpty {
@@ -35,6 +36,7 @@ struct StageCoordinator: Sendable {
             for range in owned ?? [.all] {
                 let reports: [ChannelProgress?] = previous.filter { range.contains(site: $0.site) }
                     .map { member in statuses[member.node]?.first { $0.channel == channel } }
+                if reports.isEmpty, isRefilling { continue }
                 let vote = owned.map { _ in
                     StageDecision.Vote(range: range, isEmpty: reports.isEmpty)
                 }
@@ -46,8 +48,10 @@ struct StageCoordinator: Sendable {
                     let halt = StageDecision(channel: channel, release: number, stage: nil)
                     if !decisions.contains(halt) { decisions.append(halt) }
                 } else if reports.allSatisfy({ Self.hasVerified(number, $0) }) {
-                    let since = healthySince[approval] ?? now
-                    healthy[approval] = since
+                    // The time for which a stage was empty does not count as a test.
+                    let earlier = healthySince[approval]
+                    let since = earlier?.isEmpty == reports.isEmpty ? earlier?.time ?? now : now
+                    healthy[approval] = (time: since, isEmpty: reports.isEmpty)
                     if now.since(since) >= .seconds(release.holdSeconds) {
                         decisions.append(approval)
                     }

@@ -10,12 +10,11 @@ package struct StagePlan: Sendable {
     /// Seven lists of this size still fit into a signed release.
     private static let listBytesMax: Int = 1024
 
-    /// Each stage with the one that was requested. A percentage is left out if no site remains.
-    package private(set) var steps: [(requested: Stage, stage: Stage)] = []
-    /// The requested sites and groups, one by one, that have no server in the audience.
+    /// One stage for each that was requested. A percentage for which no site remains is unchanged,
+    /// because without it the sites that the publisher does not know would get the release sooner.
+    package private(set) var stages: [Stage] = []
+    /// The requested sites, groups and first percentage that have no server in the audience.
     package private(set) var vacant: [Stage] = []
-
-    package var stages: [Stage] { steps.map { $0.stage } }
 
     /// - Parameter fleet: every server of the mesh.
     package init(_ requested: [Stage], channel: String, audience: Audience, fleet: [RolloutMember])
@@ -38,16 +37,14 @@ package struct StagePlan: Sendable {
             case .group: parts = [request]
             case .percent(let share):
                 let wanted: Int = max(1, (ranked.count * Int(share) + 99) / 100 - chosenCount)
-                guard let chosen = Self.stage(of: remaining.prefix(wanted), in: channel) else {
-                    continue
-                }
-                stage = chosen
-                chosenCount += sites(in: chosen).intersection(remaining).count
+                stage = Self.stage(of: remaining.prefix(wanted), in: channel) ?? request
+                chosenCount += sites(in: stage).intersection(remaining).count
+                if stages.isEmpty { parts = [stage] }
             }
             vacant += parts.filter { sites(in: $0).isEmpty }
             let included: Set<String> = sites(in: stage)
             remaining.removeAll { included.contains($0) }
-            steps.append((requested: request, stage: stage))
+            stages.append(stage)
         }
     }
 

@@ -320,6 +320,8 @@ final class ContentQueue: Sendable {
             var fleet: [RolloutMember] = []
             worker.wallClock.reading = self.clockReading.withLock { $0 }
             if worker.rollout.needsFleet(at: worker.time) {
+                let missing: MissingRecords = self.store.accessScopes.missingRecords
+                worker.submit(.refilling(missing.mayAffect(NamespacePolicy.scope)))
                 // After a failed read the fleet is empty, so no staged rollout advances this time.
                 let certificates: [Certificate] =
                     self.store.attempt("load the known servers") {
