@@ -54,7 +54,7 @@ package struct ChannelHealth: Sendable {
         let awaitsStage: Bool = progress?.phase == .held && pendingRelease == nil
         var reason: String = awaitsStage ? "its stage has not opened" : progress?.reason ?? ""
         if reason.isEmpty, let firstMissed {
-            reason = "since \(firstMissed), each release was replaced before its download finished"
+            reason = "since \(firstMissed), no release has finished downloading"
         }
         return HealthIssue(
             state == .failed ? .contentFailed : .contentBehind, server,

@@ -11,9 +11,6 @@ struct Prune: AsyncParsableCommand {
             to be downloaded by other sites. A server also does this by itself when a new release \
             needs the space.
 
-            A central server also removes the old releases that it kept for sites that still serve \
-            them, and names those sites, whose next download is then larger.
-
             A channel that only another shard of the centre holds is pruned there.
 
             Examples:
@@ -57,21 +54,7 @@ struct Prune: AsyncParsableCommand {
             }
         }
         try show(views)
-        for view in views { warnOfLostPatches(view, in: chosen) }
         if let failure = failures.first { throw Failure(failure, code: 2) }
-    }
-
-    private func warnOfLostPatches(_ pruned: PruneView, in channels: [ChannelView]) {
-        guard let view = channels.first(where: { $0.channel == pruned.channel }) else { return }
-        for removal in pruned.removed {
-            let sites: Set<String> = Set(
-                view.servers.filter { $0.active == removal.release }.map(\.site)
-            ).subtracting([view.own.site])
-            if sites.isEmpty { continue }
-            Console.report(
-                "\(view.channel) \(removal.release) is still served at \(Console.abbreviated(sites.sorted())); without it, changed files cannot be sent there as patches"
-            )
-        }
     }
 
     private func show(_ views: [PruneView]) throws {
