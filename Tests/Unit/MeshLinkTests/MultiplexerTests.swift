@@ -93,6 +93,16 @@ private final class SimulatedPath {
         #expect(path.delivered.contains(records("orders", [1])))
     }
 
+    @Test func `lets a status record and then an order pass a full window`() {
+        let now = Instant(nanoseconds: 0)
+        var sender = Multiplexer(salt: Salt([0]), codec: nil)
+        sender.send([38] + randomBytes(90_000))
+        while sender.next(now: now) != nil {}
+        let messages = [records("_status", [1]), records("orders", [2])]
+        for message in messages { sender.send(message) }
+        #expect((0..<3).compactMap { _ in sender.next(now: now) } == messages)
+    }
+
     /// Each partly sent message occupies one of 8 slots. The mask makes the random bytes all zero,
     /// partly compressible or incompressible.
     @Test(arguments: [UInt8(0), 15, 255])

@@ -70,10 +70,11 @@ struct SendQueue {
         return nil
     }
 
-    /// The scopes with only one queued message, which may be sent on a full link if it is small.
-    /// Only the last 16 scopes of rank 1 are examined, and none while rank 0 has messages.
+    /// The scopes whose next message may be sent on a full link if it is small: the built-in ones
+    /// while they have messages, and otherwise those with only one. At most 16 are examined.
     var quietScopes: Set<TrafficClass> {
-        roundRobin[0].isEmpty ? Set(roundRobin[1].suffix(16).filter { queues[$0]?.count == 1 }) : []
+        guard roundRobin[0].isEmpty else { return Set(roundRobin[0].suffix(16)) }
+        return Set(roundRobin[1].suffix(16).filter { queues[$0]?.count == 1 })
     }
 
     @discardableResult
