@@ -28,9 +28,9 @@ struct ContentFolders {
     }
 
     /// Replaces a small file atomically.
-    func write(_ text: String, to path: String) {
+    func write(_ text: String, to path: String, as operation: String) {
         do { try DataDirectory.write(Array(text.utf8), to: path, mode: 0o644) } catch {
-            report("save a rollout marker", error)
+            report(operation, error)
         }
     }
 

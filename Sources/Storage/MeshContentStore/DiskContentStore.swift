@@ -15,7 +15,7 @@ package import MeshStore
 /// CHANNEL/trees/HASH.part/    a tree that is being downloaded, or a `SpareTree`
 /// CHANNEL/trees/HASH.damaged  the indexes of the files that await repair
 /// .manifests/HASH             the manifest of each tree
-/// .cache/                     the `StampTable` and `PatchFiles`, which may be deleted
+/// .cache/                     stamps, patches and the scrub's position, which may be deleted
 /// ```
 ///
 /// Chunks are not stored separately, but read from the files that contain them and verified. A tree
@@ -211,7 +211,7 @@ package final class DiskContentStore: ContentStore {
     package func endWrites() { writer.closeFile() }
 
     /// Saves the stamps for the next process, if they have changed.
-    package func saveStamps() {
+    func saveStamps() {
         folders.attempt("save the stamps of content files", at: root) {
             try TreeFile.makeFolder("\(root)/.cache")
             try stamps.save()

@@ -62,8 +62,18 @@ package final class ReleaseFile: Sendable {
         return stamps.vouches(for: stamp, content: content) ? stamp : nil
     }
 
-    /// Checks the whole file against its hashes, and remembers the result for `read` and others.
+    /// Returns a function that checks with one system call that the verified file is unchanged, and
+    /// has not been found corrupt since, in any tree.
+    package func watch(at path: String) -> (@Sendable () -> Bool)? {
+        guard let stamp = verifiedStamp else { return nil }
+        return { [stamps, content] in
+            FileStamp(fileAt: path) == stamp && stamps.vouches(for: stamp, content: content)
+        }
+    }
+
+    /// Hashes the whole file unless its stamp is verified, and remembers the result.
     package func verify() throws(Failure) {
+        guard verifiedStamp == nil else { return }
         let stamp: FileStamp? = FileStamp(descriptor: descriptor).flatMap { $0.isRecent ? nil : $0 }
         var cursor = Cursor(0..<Int(clamping: entry.byteCount))
         while try read(&cursor) != nil {}

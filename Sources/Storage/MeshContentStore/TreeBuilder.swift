@@ -52,17 +52,18 @@ struct TreeBuilder {
 
         // A file that was kept or moved may hold the only copy of a chunk that another file lacks.
         previous.isStored = isPresent
-        _ = try copy(from: previous, isDraining: false)
+        try copy(from: previous, isDraining: false)
         var unused: [(spare: SpareTree, bytes: UInt64)] = []
         for (spare, donor) in zip(own, donors) {
-            unused.append((spare, try take(from: spare, donor)))
+            try take(from: spare, donor)
+            unused.append((spare, ContentSpace.freed(byRemovingFolders: [spare.path])))
         }
         // The largest remainder stays, for a rollback or a scheduled release that was interrupted.
         unused.sort { $0.bytes < $1.bytes }
         if let largest = unused.last, largest.bytes >= Self.spareBytesMin { unused.removeLast() }
         for (spare, _) in unused { store.removeTree(spare.manifest, at: spare.path) }
         for spare in spares where spare.channel != tree.channel {
-            _ = try take(from: spare, missing.isEmpty ? nil : spare.load(from: store))
+            try take(from: spare, missing.isEmpty ? nil : spare.load(from: store))
         }
         for (manifest, source) in others where !missing.isEmpty {
             for (index, chunk) in source.layout.chunks.enumerated() where missing[chunk.id] != nil {
@@ -80,7 +81,12 @@ struct TreeBuilder {
                 continue
             }
             let original: String = source.filePath(file)
-            guard isIntact(file, of: source, at: original) else { continue }
+            // A file that cannot be verified is not linked, and copying its chunks reports damage.
+            guard
+                let opened = try? ReleaseFile(
+                    file, of: source.layout, at: original, stamps: store.stamps),
+                (try? opened.verify()) != nil
+            else { continue }
             let path: String = tree.filePath(index)
             let isLinked: Bool = store.stamps.renew(fileAt: original) {
                 TreeFile.restoreMode(of: source.layout.manifest.files[file], at: original)
@@ -92,14 +98,6 @@ struct TreeBuilder {
             }
             if isLinked { tree.written.remove(index) }
         }
-    }
-
-    private func isIntact(_ file: Int, of source: Tree, at path: String) -> Bool {
-        let content: Digest = source.layout.fileHashes[file]
-        if store.stamps.vouches(for: FileStamp(fileAt: path), content: content) { return true }
-        // A file that cannot be verified is not linked, and copying its chunks reports the damage.
-        return (try? ReleaseFile(file, of: source.layout, at: path, stamps: store.stamps).verify())
-            != nil
     }
 
     /// Takes over the files that the tree lacks, and returns where each came from.
@@ -131,6 +129,7 @@ struct TreeBuilder {
         if !isNew, status.st_nlink > 1 {
             // Another tree shares the file, and it could not be linked as intact.
             isNew = store.stamps.renew(fileAt: path) { unlink(path) }
+            guard isNew else { throw Self.unwritable(path) }
         }
         let isHole: Bool =
             status.st_blocks == 0 && status.st_size > ContentSpecification.chunkBytesMax
@@ -158,22 +157,15 @@ struct TreeBuilder {
     }
 
     /// Copies the wanted chunks of a spare tree, and removes it if its space is needed.
-    ///
-    /// - Returns: about how many of its bytes were not wanted.
-    private mutating func take(from spare: SpareTree, _ donor: Tree?) throws(StoreError) -> UInt64 {
+    private mutating func take(from spare: SpareTree, _ donor: Tree?) throws(StoreError) {
         let isDraining: Bool = ContentSpace(store).isOvercommitted
-        var copied: UInt64 = .max
-        if let donor { copied = try copy(from: donor, isDraining: isDraining) }
+        if let donor { try copy(from: donor, isDraining: isDraining) }
         if isDraining { store.removeTree(spare.manifest, at: spare.path) }
-        let bytes: UInt64 = ContentSpace.freed(byRemovingFolders: [spare.path])
-        return bytes - min(bytes, copied)
     }
 
     /// - Parameter isDraining: whether to copy backwards and truncate the source's files on the
     ///   way, so that the copy needs no free space.
-    /// - Returns: the number of bytes copied.
-    private mutating func copy(from source: Tree, isDraining: Bool) throws(StoreError) -> UInt64 {
-        var copied: UInt64 = 0
+    private mutating func copy(from source: Tree, isDraining: Bool) throws(StoreError) {
         let chunks: [Manifest.Chunk] = source.layout.chunks
         for step in chunks.indices {
             let index: Int = isDraining ? chunks.count - 1 - step : step
@@ -188,11 +180,9 @@ struct TreeBuilder {
                 else { continue }
                 if isDraining, rank == 0 { TreeFile.shorten(path, to: position.offset) }
                 try write(bytes, as: chunks[index])
-                copied += UInt64(bytes.count)
                 break
             }
         }
-        return copied
     }
 
     private mutating func write(_ bytes: [UInt8], as chunk: Manifest.Chunk) throws(StoreError) {

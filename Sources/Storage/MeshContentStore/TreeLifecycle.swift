@@ -97,7 +97,8 @@ extension DiskContentStore {
         let finalPath = "\(root)/\(tree.channel)/trees/\(manifest)"
         restoreModes(of: tree.written, in: tree)
         // A linked file was synced with the tree that it came from.
-        try writer.sync(tree.written.sorted().map(tree.filePath) + tree.folders)
+        let folderPaths: [String] = [root, "\(root)/\(tree.channel)"] + tree.folders
+        try writer.sync(tree.written.sorted().map(tree.filePath) + folderPaths)
         guard rename(tree.path, finalPath) == 0 else {
             throw .unusable("cannot create \(finalPath): \(String(cString: strerror(errno)))")
         }
@@ -154,7 +155,7 @@ extension DiskContentStore {
     package func mark(_ channel: String, _ mark: RolloutMarker, number: ReleaseNumber?) {
         let path = "\(root)/\(channel)/\(mark.rawValue)"
         guard let number else { return folders.remove(path) }
-        folders.write("\(number)\n", to: path)
+        folders.write("\(number)\n", to: path, as: "save a rollout marker")
     }
 
     func readMarker(_ channel: String, _ mark: RolloutMarker) -> ReleaseNumber? {
@@ -208,16 +209,15 @@ extension DiskContentStore {
             trees[manifest] = nil
             removeTree(manifest, at: tree.path)
         }
-        for spare in SpareTree.all(in: self) where spare.channel == channel && !sparesUnfinished {
-            removeTree(spare.manifest, at: spare.path)
-        }
         for name in folders.names(in: "\(root)/\(channel)/trees") {
-            if sparesUnfinished, name.hasSuffix(".part") { continue }
-            let manifest = Hex.decode(name.prefix(64)).flatMap { Digest($0) }
-            guard manifest.map({ trees[$0] == nil && !manifests.contains($0) }) ?? true else {
+            let path: String = "\(root)/\(channel)/trees/\(name)"
+            guard let manifest = Hex.decode(name.prefix(64)).flatMap({ Digest($0) }) else {
+                folders.remove(path)
                 continue
             }
-            folders.remove("\(root)/\(channel)/trees/\(name)")
+            let isSpare: Bool = name.hasSuffix(".part") && trees[manifest]?.isComplete != false
+            let isKept: Bool = isSpare ? sparesUnfinished : manifests.contains(manifest)
+            if !isKept { removeTree(manifest, at: path) }
         }
         patches.trim()
         saveStamps()

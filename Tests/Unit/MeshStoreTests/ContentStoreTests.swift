@@ -401,12 +401,38 @@ import Testing
         store.stamps.record(FileStamp(fileAt: tree.filePath(0)), content: tree.layout.fileHashes[0])
         try complete(releases[1], in: store)
         #expect(try inode("\(releases[0].id)/a") == inode("\(releases[1].id)/a"))
+        let path: String = "\(root)/menu/trees/\(releases[1].id)/a"
+        let layout: Layout = try #require(store.layout(releases[1].id))
+        let served = try ReleaseFile(0, of: layout, at: path, stamps: store.stamps)
+        let isCurrent: (@Sendable () -> Bool)? = served.watch(at: path)
+        #expect(isCurrent?() == true)
 
         #expect(store.scrub(releases[0].id, from: 0, budget: .max).damaged == [0])
+        #expect(isCurrent?() == false)
+        #expect(throws: ReleaseFile.Failure.self) { try served.verify() }
         #expect(try !isStamped(releases[1], in: store))
         #expect(store.read(releases[1].id, 0) == nil)
         #expect(try download(store, releases[2]) == 2)
         try expectIntact(releases[2], in: store)
+        try FileManager.default.removeItem(atPath: root)
+    }
+
+    @Test func `resumes the scrub after a restart`() throws {
+        try Sodium.start()
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let files: Files = release(["film": randomBytes(900_000, 9)])
+        try complete(files, in: store)
+        try overwrite("\(files.id)/film", at: 899_990)
+        let start = Instant(nanoseconds: 0)
+        var found: Digest?
+        // Each day is too short for more than two chunks.
+        for _ in 0..<files.chunks.count where found == nil {
+            var scrubber = ContentScrubber(store, bytesPerSecond: 1, now: start)
+            for seconds in [60, 300] where found == nil {
+                found = scrubber.step(at: start.advanced(by: .seconds(seconds)))
+            }
+        }
+        #expect(found == files.id)
         try FileManager.default.removeItem(atPath: root)
     }
 

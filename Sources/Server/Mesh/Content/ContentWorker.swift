@@ -62,7 +62,8 @@ struct ContentWorker {
         self.clock = clock
         exchange = ContentExchange(tuning: settings.exchange, now: clock.now)
         repairs = ContentRepairs(contentStore: contentStore, logger: logger)
-        scrubber = ContentScrubber(bytesPerSecond: settings.scrubBytes, now: clock.now)
+        scrubber = ContentScrubber(
+            contentStore, bytesPerSecond: settings.scrubBytes, now: clock.now)
         rollout = ContentRollout(
             server: server,
             settings: RolloutSettings(
@@ -102,7 +103,7 @@ struct ContentWorker {
         exchange.tick(time.monotonic)
         measureDownloads()
         submit(.tick(sitePeers: sitePeers, fleet: fleet))
-        if let corrupt = scrubber.step(contentStore, at: time.monotonic) { repair(corrupt) }
+        if let corrupt = scrubber.step(at: time.monotonic) { repair(corrupt) }
         for manifest in repairs.due(at: time.monotonic) { repair(manifest) }
         for manifest in contentStore.damagedTrees { reportDamage(manifest) }
     }
@@ -320,11 +321,13 @@ struct ContentWorker {
     }
 
     /// Allocates a release's files. If they do not fit even in place of abandoned transfers, this
-    /// first removes as few old releases of any channel as it takes.
-    private mutating func store(_ id: Digest, _ bytes: [UInt8], channel: String) throws(StoreError)
-    {
+    /// first ends the uploads before `upload`, and removes as few old releases as it takes.
+    private mutating func store(
+        _ id: Digest, _ bytes: [UInt8], channel: String, upload: Release? = nil
+    ) throws(StoreError) {
         let store: DiskContentStore = contentStore
         try store.begin(id, bytes, channel: channel) { layout in
+            if let upload { endUploads(through: upload) }
             let candidates = rollout.evictable(at: time)
             let chosen = ContentSpace(store).evictions(
                 for: layout, among: candidates.map(\.manifest))
@@ -344,9 +347,7 @@ struct ContentWorker {
             // The publisher may have intact copies of chunks that are corrupt here.
             repair(release.manifest)
         } else {
-            // This upload replaces the earlier ones, and takes over their files.
-            endUploads(through: release)
-            try store(release.manifest, bytes, channel: release.channel)
+            try store(release.manifest, bytes, channel: release.channel, upload: release)
             download(release, base: rollout.channels[release.channel]?.activeManifest)
             beginTransfer(release.manifest)
         }

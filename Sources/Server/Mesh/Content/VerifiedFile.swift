@@ -38,10 +38,7 @@ package struct VerifiedFile: Sendable {
     package var isVerified: Bool { handle.verifiedStamp != nil }
 
     /// Returns a function that checks with one system call that the verified file is unchanged.
-    package func watch() -> (@Sendable () -> Bool)? {
-        guard let stamp = handle.verifiedStamp else { return nil }
-        return { [path = file.tree.path(file.index)] in FileStamp(fileAt: path) == stamp }
-    }
+    package func watch() -> (@Sendable () -> Bool)? { handle.watch(at: file.tree.path(file.index)) }
 
     /// Checks the whole file. The check of a large one only starts; `read` is safe meanwhile.
     package func verify() async throws {
@@ -53,8 +50,6 @@ package struct VerifiedFile: Sendable {
     }
 
     private func check() -> ServedFileError? {
-        // An earlier request in the queue may have checked the same file.
-        if isVerified { return nil }
         do throws(ReleaseFile.Failure) {
             try handle.verify()
             return nil

@@ -192,6 +192,24 @@ def test_two_releases_with_one_number_converge_and_are_counted(mesh, centre):
     assert publish_page(centre, b"last", at=[centre, shop]) == "web 1.6\n"
 
 
+def test_a_second_upload_does_not_end_the_first(centre):
+    shop = add_shop(centre)
+    centre.kill()
+    uploads = {}
+    for page in (b"first", b"second"):
+        publish_page(shop, page, at=[shop])
+        release = shop.admin("GET", "/v1/content/latest/web").body
+        name = shop.admin("GET", "/v1/content").json()["channels"][0]["releases"][-1]["manifest"]
+        manifest = shop.admin("GET", f"/v1/content/manifests/{name}").body
+        uploads[name] = len(release).to_bytes(4, "little") + release + manifest
+    shop.kill()
+    centre.start()
+    for body in uploads.values():
+        assert centre.admin("POST", "/v1/content/begin", body).status == 200
+    for name in uploads:
+        assert centre.admin("POST", f"/v1/content/chunks/{name}?places=", b"").status == 204
+
+
 def test_a_release_with_a_lost_chunk_is_incomplete_until_it_is_published_again(centre):
     shop = add_shop(centre)
     shop.kill()
