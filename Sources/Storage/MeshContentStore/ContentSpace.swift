@@ -95,9 +95,11 @@ package struct ContentSpace {
 
     private var sparePaths: [String] { SpareTree.all(in: store).map(\.path) }
 
-    private var freeBytes: UInt64? {
+    private var freeBytes: UInt64? { store.freeBytes(store.root) }
+
+    static func freeBytes(at path: String) -> UInt64? {
         var system = statvfs()
-        guard statvfs(store.root, &system) == 0 else { return nil }
+        guard statvfs(path, &system) == 0 else { return nil }
         return UInt64(system.f_bavail) * UInt64(system.f_frsize)
     }
 

@@ -78,6 +78,8 @@ package final class DiskContentStore: ContentStore {
     private var lastManifest: (id: Digest, bytes: [UInt8])?
     /// The disk space, in bytes, that releases must leave free for records.
     let reserve: UInt64
+    /// Measures the free space at a path. The simulator replaces it to fill the disk.
+    package var freeBytes: (String) -> UInt64? = ContentSpace.freeBytes(at:)
     let folders: ContentFolders
     let writer: TreeWriter
     let patches: PatchFiles

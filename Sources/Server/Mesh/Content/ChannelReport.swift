@@ -31,17 +31,17 @@ package struct ChannelReport: Sendable {
     package let others: [(node: NodeID, status: ChannelProgress, milliseconds: UInt64)]
 
     /// Nil for a channel without a known release.
-    init?(_ name: String, _ worker: ContentWorker) {
+    init?(_ name: String, _ worker: ContentWorker, records: ContentRecordReader) {
         let rollout = worker.rollout
         guard let state = rollout.channels[name], let own = state.progress else { return nil }
         let catalog = state.catalog
-        let times = worker.records.statusTimes
+        let times = records.statusTimes
         let pending = Set(catalog.pendingStages(at: worker.time.local).map { $0.release.number })
         channel = name
         self.own = own
         releases = catalog.releases.map { release in
             Entry(
-                release: release, published: worker.records.publicationTime(of: release),
+                release: release, published: records.publicationTime(of: release),
                 isStored: state.stored.contains(release.manifest),
                 isOpen: catalog.isOpen(release, to: rollout.server),
                 isHalted: catalog.isHalted(release),

@@ -17,7 +17,7 @@ struct ContentClock {
 
     /// - Parameter signed: when the oldest and the newest known release were signed, in seconds
     ///   since 1970. A clock that shows an earlier time must be wrong.
-    func time(by host: any NodeClock, signed: ClosedRange<Int64>?) -> RolloutTime {
+    func time(by host: any ReadableClock, signed: ClosedRange<Int64>?) -> RolloutTime {
         let now: Instant = host.now
         var hostSeconds = Int64(host.wallMilliseconds / 1000)
         if let reading {

@@ -54,6 +54,8 @@ final class ContentQueue: Sendable {
     let clock: any NodeClock
     private let queue = DispatchQueue(label: "mesh.content")
     private let worker: Mutex<ContentWorker>
+    /// Is used only on the queue.
+    let records: Mutex<ContentRecordReader>
     private let snapshot = Mutex(Snapshot())
     private let events = Mutex(Counters<NodeEvent>())
     /// Bounds the messages that wait on the queue. Its `add` returns false at the limit.
@@ -74,14 +76,14 @@ final class ContentQueue: Sendable {
         self.clock = clock
         probeCommand = settings.probe
         nextHeartbeat = Mutex(clock.now)
-        let records = ContentRecordReader(store: writer.reader, logger: logger) {
+        let reader = ContentRecordReader(store: writer.reader, logger: logger) {
             closed.isSet.load(ordering: .relaxed)
         }
+        records = Mutex(reader)
         worker = Mutex(
             try ContentWorker(
                 server: RolloutMember(writer.reader.fleetConfig.certificate), settings: settings,
-                records: records, logger: logger, clock: clock,
-                report: writer.reader.report(operation:error:)))
+                logger: logger, clock: clock, report: writer.reader.report(operation:error:)))
     }
 
     var served: [String: ServedChannel] { snapshot.withLock { $0.served } }
@@ -134,10 +136,9 @@ final class ContentQueue: Sendable {
 
     private func applyOutput(_ worker: inout ContentWorker) {
         let output = worker.takeOutput()
-        let isServedUnchanged: Bool = output.served == nil
         let next = Snapshot(
             served: output.served ?? served,
-            servedValidity: isServedUnchanged ? servedValidity : Validity(),
+            servedValidity: output.changesServed ? Validity() : servedValidity,
             workerEvents: worker.events,
             exchangeEvents: worker.exchange.counters, wanBytes: worker.exchange.wanBytes,
             lanBytes: worker.exchange.lanBytes, isBusy: worker.isBusy,
@@ -217,7 +218,7 @@ final class ContentQueue: Sendable {
     func open() async {
         await withCheckedContinuation { (serving: CheckedContinuation<Void, Never>) in
             perform { worker in
-                let records = worker.records.readAll(at: self.clock.now)
+                let records = self.records.withLock { $0.readAll(at: self.clock.now) }
                 self.applyOutput(&worker)
                 serving.resume()
                 worker.submit(.records(records))
@@ -290,7 +291,7 @@ final class ContentQueue: Sendable {
         if isReloadQueued.exchange(true, ordering: .sequentiallyConsistent) { return }
         perform { worker in
             self.isReloadQueued.store(false, ordering: .sequentiallyConsistent)
-            let records = worker.records.reload(at: self.clock.now)
+            let records = self.records.withLock { $0.reload(at: self.clock.now) }
             worker.submit(.records(records))
         }
     }
@@ -303,7 +304,7 @@ final class ContentQueue: Sendable {
         perform { worker in
             var records: [RolloutRecord] = []
             for range in self.unreadFeedRanges.withLock({ $0.take() }) {
-                records += worker.records.read(range, at: self.clock.now)
+                records += self.records.withLock { $0.read(range, at: self.clock.now) }
             }
             worker.submit(.records(records))
         }
@@ -330,6 +331,10 @@ final class ContentQueue: Sendable {
                 fleet = certificates.filter { !gone.contains($0.node) }
                     .map(self.store.fleetConfig.state.withCurrentGroups).map { RolloutMember($0) }
                 worker.submit(.owns(owned))
+            }
+            if self.records.withLock({ $0.needsFullRead }) {
+                let records = self.records.withLock { $0.readAll(at: self.clock.now) }
+                worker.submit(.records(records))
             }
             worker.tick(sitePeers: sitePeers, fleet: fleet)
             self.sendHeartbeat(at: self.clock.now)

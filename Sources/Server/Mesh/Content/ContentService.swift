@@ -50,7 +50,8 @@ package struct ContentService: Sendable {
             let time = worker.time
             let wallNow = queue.clock.wallMilliseconds
             var age: Duration?
-            if let (stamp, readAt) = worker.records.heartbeat {
+            let records: ContentRecordReader = queue.records.withLock { $0 }
+            if let (stamp, readAt) = records.heartbeat {
                 // The writer's clock may be ahead, so the age is at least the time since the
                 // heartbeat arrived. The age by its timestamp is capped at ten years.
                 let stampAge = min(wallNow - min(wallNow, stamp.milliseconds), 315_360_000_000)
@@ -58,7 +59,7 @@ package struct ContentService: Sendable {
             }
             let names: [String] = worker.rollout.channels.keys.sorted()
             return ContentOverview(
-                channels: names.compactMap { ChannelReport($0, worker) },
+                channels: names.compactMap { ChannelReport($0, worker, records: records) },
                 own: Self.server(store.fleetConfig.certificate),
                 servers: servers, localTime: time.local, wallMilliseconds: wallNow,
                 isWithinHours: worker.isWithinHours(time.local),

@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Logging
-internal import MeshContent
-internal import MeshContentStore
-internal import MeshCore
-internal import MeshStore
+package import Logging
+package import MeshContent
+package import MeshContentStore
+package import MeshCore
+package import MeshStore
 
 /// Connects two state machines to the disk: `ContentRollout`, which decides when to download and
 /// activate a release of files, and `ContentExchange`, which transfers its chunks between peers.
 ///
-/// It runs on `ContentQueue`, which sends its messages and runs its background work.
-struct ContentWorker {
+/// It runs on `ContentQueue`, which sends its messages and runs its background work. The
+/// simulator does the same in virtual time.
+package struct ContentWorker {
     /// Work that must not block the queue.
-    enum Background {
+    package enum Background {
         case probe(channel: String, ReleaseNumber, run: UInt64)
         case report([ChannelProgress])
         case decide(StageDecision)
@@ -20,17 +21,18 @@ struct ContentWorker {
     }
 
     /// What `ContentQueue` does after each piece of work.
-    struct Output {
+    package struct Output {
         /// The releases to serve over HTTP, if they have changed.
         var served: [String: ServedChannel]?
-        var messages: [UInt64: [[UInt8]]] = [:]
-        var linksToClose: [UInt64] = []
-        var background: [Background] = []
+        package var messages: [UInt64: [[UInt8]]] = [:]
+        package var linksToClose: [UInt64] = []
+        package var background: [Background] = []
+
+        package var changesServed: Bool { served != nil }
     }
 
-    let contentStore: DiskContentStore
-    var exchange: ContentExchange
-    var records: ContentRecordReader
+    package let contentStore: DiskContentStore
+    package var exchange: ContentExchange
     private(set) var rollout: ContentRollout
     /// The releases that publishers are uploading, by manifest.
     private(set) var uploads: [Digest: Release] = [:]
@@ -46,18 +48,16 @@ struct ContentWorker {
     private var output = Output()
     private let settings: ContentSettings
     private let logger: Logger
-    private let clock: any NodeClock
+    private let clock: any ReadableClock
 
-    init(
-        server: RolloutMember, settings: ContentSettings, records: ContentRecordReader,
-        logger: Logger, clock: any NodeClock,
+    package init(
+        server: RolloutMember, settings: ContentSettings, logger: Logger, clock: any ReadableClock,
         report: @escaping (_ operation: String, any Error) -> Void
     ) throws {
         let contentStore = try DiskContentStore(
             root: settings.directory, reserve: settings.reserve, report: report)
         self.contentStore = contentStore
         self.settings = settings
-        self.records = records
         self.logger = logger
         self.clock = clock
         exchange = ContentExchange(tuning: settings.exchange, now: clock.now)
@@ -73,16 +73,16 @@ struct ContentWorker {
         refreshServed()
     }
 
-    var now: Instant { clock.now }
+    package var now: Instant { clock.now }
 
     var time: RolloutTime { wallClock.time(by: clock, signed: rollout.signingTimes) }
 
-    var isBusy: Bool { !exchange.isIdle || rollout.isBusy }
+    package var isBusy: Bool { !exchange.isIdle || rollout.isBusy }
 
     // MARK: The rollout
 
     /// Gives the rollout an input, performs its effects, and feeds their results back.
-    mutating func submit(_ input: RolloutInput) {
+    package mutating func submit(_ input: RolloutInput) {
         var inputs = [input]
         while !inputs.isEmpty {
             let time = time
@@ -92,12 +92,8 @@ struct ContentWorker {
         }
     }
 
-    mutating func tick(sitePeers: [NodeID], fleet: [RolloutMember]) {
+    package mutating func tick(sitePeers: [NodeID], fleet: [RolloutMember]) {
         let time = time
-        if records.needsFullRead {
-            let all = records.readAll(at: time.monotonic)
-            submit(.records(all))
-        }
         exchange.wanBytesPerSecond = settings.bytesPerSecond
         exchange.isWANOpen = isWithinHours(time.local)
         exchange.tick(time.monotonic)
@@ -190,7 +186,7 @@ struct ContentWorker {
     // MARK: The exchange
 
     /// Performs the exchange's effects, and returns everything that `ContentQueue` has to do.
-    mutating func takeOutput() -> Output {
+    package mutating func takeOutput() -> Output {
         while true {
             for manifest in contentStore.takeNewlyDamaged() { repair(manifest) }
             let effects = exchange.takeEffects()
@@ -340,7 +336,7 @@ struct ContentWorker {
     /// Makes room for a publisher's files, and protects them from pruning until `endUploads`.
     ///
     /// - Returns: the indexes of the chunks that the publisher must send.
-    mutating func beginUpload(
+    package mutating func beginUpload(
         _ release: Release, manifest bytes: [UInt8]
     ) throws(StoreError) -> [Range<Int>] {
         if contentStore.isComplete(release.manifest) {
@@ -357,7 +353,7 @@ struct ContentWorker {
     }
 
     /// Ends the upload of a release, and the abandoned uploads that preceded it.
-    mutating func endUploads(through published: Release) {
+    package mutating func endUploads(through published: Release) {
         for (manifest, upload) in uploads
         where upload.channel == published.channel && upload.number <= published.number {
             uploads[manifest] = nil

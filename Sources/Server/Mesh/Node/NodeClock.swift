@@ -5,13 +5,16 @@ internal import Glibc
 package import MeshCore
 package import NIOCore
 
-/// The time of one node. Its services read and await no other, so that a test can move it.
-package protocol NodeClock: Sendable {
+/// The part of a `NodeClock` for code that never waits.
+package protocol ReadableClock: Sendable {
     /// The monotonic time, which starts at zero.
     var now: Instant { get }
     /// Milliseconds since 1970. Unlike `StoreReader.nowMs`, this is not corrected by the peers.
     var wallMilliseconds: UInt64 { get }
+}
 
+/// The time of one node. Its services read and await no other, so that a test can move it.
+package protocol NodeClock: ReadableClock {
     /// Throws only if the task is cancelled.
     func sleep(for delay: Duration, tolerance: Duration?) async throws
 
