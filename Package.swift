@@ -239,7 +239,8 @@ let node: Needs = list(
     store, protocols, ["MeshEngine", "MeshContent", "MeshSQLite", "MeshRuntime"])
 targets += [
     simulation.library("MeshOracle"),
-    simulation.library("MeshSimulator", list(node, ["MeshOracle"], sqlite)),
+    simulation.library(
+        "MeshSimulator", list(node, ["MeshOracle", "Mesh", "MeshContentStore"], sqlite, logging)),
     simulation.program("meshsim", list(["MeshSimulator", "MeshOracle", "MeshCrypto"], arguments)),
     support.library("MeshTesting", list(store, ["MeshContent", "MeshSQLite"], sqlite)),
     support.program("tls-tests", ["MeshX509"]),

@@ -27,7 +27,7 @@ struct MeshSim: ParsableCommand {
     var seeds = 1
     @Flag(help: "Run the scenario that mixes all faults at random.")
     var mix = false
-    @Flag(help: "Content rollouts: schedules, stages, probes, rollbacks and crashes.")
+    @Flag(help: "Content: rollouts with stages and probes, and transfers of real files.")
     var content = false
     @Flag(help: "Every scenario, and 400 seeds of the full mix.")
     var all = false
@@ -64,7 +64,10 @@ struct MeshSim: ParsableCommand {
         guard seeds > 0 else { throw ValidationError("--seeds must be at least 1") }
         try DeterministicHashing.enable()
         try Sodium.start()
-        if content { return try RolloutRuns.run(firstSeed: seed, count: seeds, verbose: verbose) }
+        if content {
+            try RolloutRuns.run(firstSeed: seed, count: seeds, verbose: verbose)
+            return try TransferRuns.run(firstSeed: seed, count: seeds, verbose: verbose)
+        }
         if years.isRequested {
             return try years.run(
                 firstSeed: seed, count: seeds, verbose: verbose,

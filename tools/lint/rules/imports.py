@@ -46,6 +46,11 @@ _EXCLUDED: Mapping[str, frozenset[str]] = {
     "MeshDaemon": frozenset({"MeshEngine", "MeshTransport"}),
 }
 
+# The simulation of content transfers runs the server's ContentWorker on real files.
+_EXCEPTIONS: Mapping[str, frozenset[str]] = {
+    "MeshSimulator/Content/": frozenset({"FoundationEssentials", "Logging", "Mesh"}),
+}
+
 # Modules that only some files may import, so that the others run on any store and without broker libraries.
 _IMPORTERS: Mapping[str, tuple[str, ...]] = {
     "MeshSQLite": (
@@ -86,9 +91,10 @@ def _objection(target: Target, path: str, module: str, layers: Mapping[str, str]
     if target.layer not in _USES:
         return f"{target.layer} is not a layer"
     allowed = _USES[target.layer] | {target.layer} | (set() if target.layer == "Core" else _TOOLCHAIN | {"System"})
-    if not names & allowed:
+    is_exception = any(module in _EXCEPTIONS[key] for key in _EXCEPTIONS if f"{target.name}/{path}".startswith(key))
+    if not is_exception and not names & allowed:
         return f"the layer {target.layer} may not use it"
-    if any(names & _EXCLUDED.get(name, frozenset()) for name in (target.layer, target.name)):
+    if not is_exception and any(names & _EXCLUDED.get(name, frozenset()) for name in (target.layer, target.name)):
         return "it is excluded in tools/lint/rules/imports.py"
     if not f"{target.name}/{path}".startswith(_IMPORTERS.get(module, "")):
         return f"only {', '.join(_IMPORTERS[module])} may"

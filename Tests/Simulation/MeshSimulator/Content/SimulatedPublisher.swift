@@ -73,6 +73,11 @@ struct SimulatedPublisher {
         )
     }
 
+    /// Wraps a release of any channel. Only the decoding of a record checks the delegation.
+    func signed(_ release: Release) -> SignedRelease {
+        SignedRelease(release, delegation: delegation, mesh: mesh, signers: [])
+    }
+
     /// The rollback that was signed together with a release.
     static func rollback(of signed: SignedRelease) -> Published? {
         guard let rollback = signed.rollback else { return nil }
