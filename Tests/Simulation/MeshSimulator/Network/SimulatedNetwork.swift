@@ -334,6 +334,7 @@ final class SimulatedNetwork {
 
     private func arrive(_ segment: Segment, at end: Endpoint) {
         guard let sender = end.remote, !end.isClosed || !sender.isClosed else { return }
+        if end.isClosed { return sendReset(from: end) }
         if !connects(end.node, sender.node) || end.node.isPaused || !end.held.isEmpty {
             return end.held.append(segment)
         }
@@ -374,10 +375,14 @@ final class SimulatedNetwork {
         }
     }
 
-    private func sendReset(from end: Endpoint) {
+    /// TCP repeats an unanswered segment with growing pauses, so a machine that returns resets it.
+    private func sendReset(from end: Endpoint, nextPause: Duration = .seconds(1)) {
         guard let sender = end.remote, !sender.isClosed else { return }
         scheduler.schedule(after: latency(from: end.node, to: sender.node)) {
-            if self.connects(end.node, sender.node) { self.close(sender, reason: "reset") }
+            if self.connects(end.node, sender.node) { return self.close(sender, reason: "reset") }
+            self.scheduler.schedule(after: nextPause) {
+                self.sendReset(from: end, nextPause: min(nextPause * 2, .seconds(120)))
+            }
         }
     }
 
