@@ -30,7 +30,7 @@ private struct Player {
             let remainder = multiplexer?.blocksToRetain ?? []
             multiplexer = Multiplexer(
                 salt: Salt(try bytes(fields)), codec: step == "plain:" ? nil : Zstd(),
-                wireVersion: 2)
+                wireVersion: 5)
             multiplexer?.resume(from: remainder)
         case "send:":
             let message = try bytes(fields)

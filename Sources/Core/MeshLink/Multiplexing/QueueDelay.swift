@@ -26,12 +26,12 @@ struct QueueDelay {
     private var baseRoundTrip: Duration
     /// The queue that remained when this link had nothing in it.
     private var foreign: Duration = .zero
-    private var measuredAt: Instant
+    private var correctedAt: Instant
 
     init(_ first: Sample, now: Instant) {
         baseOut = first.out
         baseRoundTrip = first.roundTrip
-        measuredAt = now
+        correctedAt = now
     }
 
     private var margin: Duration { max(Self.marginMin, baseRoundTrip / 4) }
@@ -54,8 +54,8 @@ struct QueueDelay {
     mutating func measure(_ sample: Sample, isDrained: Bool, now: Instant) -> Duration {
         // If the way back seems faster than ever, the clocks have drifted, by at most 0.1 %.
         let gain: Duration = baseRoundTrip - baseOut - sample.back
-        let drift: Duration = min(max(gain, .zero), now.since(measuredAt) / 1000)
-        measuredAt = now
+        let drift: Duration = min(max(gain, .zero), now.since(correctedAt) / 1000)
+        if gain > .zero { correctedAt = now }
         baseOut = min(sample.out, baseOut + drift)
         baseRoundTrip = max(min(baseRoundTrip, baseOut + sample.back), .zero)
         foreign = isDrained ? sample.out - baseOut : min(foreign, sample.out - baseOut)
