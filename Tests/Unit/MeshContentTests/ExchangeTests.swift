@@ -326,7 +326,9 @@ final class ContentWorld {
     @Test func `share a partial download within the site when the WAN link fails`() throws {
         let (world, manifest, wan) = try makeNetwork(["a": randomBytes(3_000_000, seed: 3)])
         world.download(1, manifest)
-        world.run(steps: 60)
+        for _ in 0..<60 where world.servers[1].store.chunks[manifest]?.count ?? 0 < 20 {
+            world.run(steps: 1)
+        }
         let storedCount = world.servers[1].store.chunks[manifest]?.count ?? 0
         #expect(storedCount > 0 && !world.servers[1].complete.contains(manifest))
         world.disconnect(wan)
