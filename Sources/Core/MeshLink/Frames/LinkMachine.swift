@@ -400,7 +400,7 @@ package struct LinkMachine: ~Copyable {
         }
         let message = compressor?.compress(message) ?? message
         var out: [UInt8] = []
-        out.reserveCapacity(message.count + 64)
+        out.reserveCapacity(message.count + message.count / 256 + 64)
         var offset = 0
         repeat {
             let count = min(LinkSpecification.fragmentBytesMax, message.count - offset)

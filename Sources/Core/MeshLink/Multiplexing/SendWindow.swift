@@ -12,6 +12,7 @@ struct SendWindow {
     private static let sizeMin: Int = 2 * MultiplexMessage.acknowledgeAfter
     private static let sizeMax: Int = 8 << 20
     private static let reserve: Int = 8 << 10
+    private static let turn: Duration = .milliseconds(20)
     private static let periodMin: Duration = .milliseconds(100)
     private static let drainIntervalMin: Duration = .seconds(10)
 
@@ -24,6 +25,7 @@ struct SendWindow {
     }
 
     private var size: Int = Self.initial
+    private var bytesPerTurn: Int = 0
     private var sent: Int = 0
     private(set) var acknowledged: Int = 0
     /// When the unacknowledged bytes were sent, by the total after them.
@@ -41,8 +43,9 @@ struct SendWindow {
     var hasRoom: Bool { inFlight < size && drainEnd == nil }
     /// Whether a small record may still go out although the window is full.
     var hasRoomInReserve: Bool { inFlight < size + Self.reserve }
-    /// The number of bytes that one traffic class may send in its round-robin turn.
-    var quantum: Int { min(max(size / 16, 2 << 10), 256 << 10) }
+    /// The number of bytes that one traffic class may send in its round-robin turn. Each turn costs
+    /// an acknowledgement and a partly filled packet.
+    var quantum: Int { min(max(size / 16, min(bytesPerTurn, size / 2), 2 << 10), 256 << 10) }
 
     /// Forgets the measured rate after an idle period: the path may have changed.
     mutating func restartIfIdle(now: Instant) {
@@ -109,6 +112,7 @@ struct SendWindow {
         let queue: Duration = estimate.measure(sample, isDrained: period.isDrained, now: now)
         delay = estimate
         let bytes: (Duration) -> Int = { Int(min(max(rate * $0.seconds, 0), Double(Self.sizeMax))) }
+        bytesPerTurn = bytes(Self.turn)
         let unqueued: Duration = sample.roundTrip - queue
         let needed: Int = bytes(unqueued + estimate.target)
         if queue > estimate.target {
