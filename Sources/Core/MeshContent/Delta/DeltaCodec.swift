@@ -12,6 +12,16 @@ package enum DeltaCodec {
 
     /// Returns nil if the patch does not fit into `limit` bytes, or if memory is short.
     package static func patch(from base: [UInt8], to target: [UInt8], limit: Int) -> [UInt8]? {
+        // The fastest level finds out in a tenth of the time that a new film gains nothing.
+        guard compress(target, after: base, level: 1, limit: max(limit, target.count)) != nil else {
+            return nil
+        }
+        return compress(target, after: base, level: level, limit: limit)
+    }
+
+    private static func compress(_ target: [UInt8], after base: [UInt8], level: Int32, limit: Int)
+        -> [UInt8]?
+    {
         guard let context = ZSTD_createCCtx() else { return nil }
         defer { ZSTD_freeCCtx(context) }
         ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, level)
