@@ -48,7 +48,7 @@ def simulate_fork(sandbox, scenario, seed):
     [
         pytest.param("fork-feed-skips", 7, r"roaming consumer of s1 reported \[\]", id="a consumer misses an entry"),
         pytest.param("fork-field-lost", 0xA, "in cards@all lost", id="a field is lost"),
-        pytest.param("fork-loser-lost", 0xA, "in notes@all lost", id="a write is missing"),
+        pytest.param("fork-loser-lost", 0xC, "in notes@all lost", id="a write is missing"),
         pytest.param("fork-pages-miss", 0xC, "in notes@all lost", id="a write is missing while pages are read"),
     ],
 )
