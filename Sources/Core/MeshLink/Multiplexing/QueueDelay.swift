@@ -34,7 +34,10 @@ struct QueueDelay {
         correctedAt = now
     }
 
-    private var margin: Duration { max(Self.marginMin, baseRoundTrip / 4) }
+    /// The queue that this link may add. On a very long path, TCP needs more after each loss.
+    var margin: Duration {
+        max(Self.marginMin, baseRoundTrip / 4, baseRoundTrip - .milliseconds(500))
+    }
 
     /// The queue that bulk data aims for.
     ///

@@ -14,6 +14,8 @@ struct SendWindow {
     private static let reserve: Int = 8 << 10
     private static let turn: Duration = .milliseconds(20)
     private static let periodMin: Duration = .milliseconds(100)
+    /// A lost packet delays all that follows it for this many periods, as a queue would.
+    private static let retransmissionPeriods: Int = 2
     private static let drainIntervalMin: Duration = .seconds(10)
 
     /// The time over which one rate and one queue are measured.
@@ -26,6 +28,7 @@ struct SendWindow {
 
     private var size: Int = Self.initial
     private var bytesPerTurn: Int = 0
+    private var periodsOverTarget: Int = 0
     private var sent: Int = 0
     private(set) var acknowledged: Int = 0
     /// When the unacknowledged bytes were sent, by the total after them.
@@ -111,11 +114,14 @@ struct SendWindow {
         var estimate: QueueDelay = delay ?? QueueDelay(sample, now: now)
         let queue: Duration = estimate.measure(sample, isDrained: period.isDrained, now: now)
         delay = estimate
+        if queue < estimate.margin / 2 { lastDrained = now }
         let bytes: (Duration) -> Int = { Int(min(max(rate * $0.seconds, 0), Double(Self.sizeMax))) }
         bytesPerTurn = bytes(Self.turn)
         let unqueued: Duration = sample.roundTrip - queue
         let needed: Int = bytes(unqueued + estimate.target)
+        periodsOverTarget = queue > estimate.target ? periodsOverTarget + 1 : 0
         if queue > estimate.target {
+            guard periodsOverTarget > Self.retransmissionPeriods else { return }
             size = max(min(size, needed), size / 4 * 3, Self.sizeMin)
         } else if queue < estimate.spareBelow, !period.isDrained {
             // Three round trips keep TCP busy through a retransmission.
