@@ -102,6 +102,16 @@ private final class Line {
         #expect(line.down.medianDelay < .milliseconds(150))
     }
 
+    @Test func `backs off although the link began behind another download`() throws {
+        let line = Line(kbit: 512)
+        line.down.foreignQueue = .seconds(2)
+        try line.run(seconds: 60)
+        line.down.foreignQueue = .zero
+        try line.run(seconds: 200)
+        try line.run(seconds: 20)
+        #expect(line.down.medianDelay < .milliseconds(150))
+    }
+
     @Test func `survives any arrival time that the peer claims`() throws {
         var sender = Multiplexer(salt: Salt([1]), codec: nil)
         var total = 0

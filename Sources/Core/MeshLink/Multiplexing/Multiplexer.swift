@@ -8,7 +8,7 @@ internal import MeshTrust
 /// so that a bulk transfer cannot hold up urgent messages.
 ///
 /// Large messages are cut into fragments, which are interleaved. `SendWindow` limits the bulk bytes
-/// in flight, with a small reserve for scopes that have just one small message.
+/// in flight, with a reserve for small messages of scopes that have no backlog.
 ///
 /// It sits between the application and `LinkMachine`: the caller encrypts what `next` returns, and
 /// passes each decrypted message to `receive`. The article `LinkProtocol` is the specification.
@@ -87,7 +87,7 @@ package struct Multiplexer {
 
     private mutating func nextBulk(isFull: Bool) -> [UInt8]? {
         let quantum: Int = window.quantum
-        // When the link is full, only a scope with a single small message may still send.
+        // When the link is full, only small messages of the quiet scopes may still be sent.
         let quietScopes = isFull ? queue.quietScopes : []
         if isFull, quietScopes.isEmpty { return nil }
         let selected = queue.selectNext { [fragmenter] trafficClass, message in

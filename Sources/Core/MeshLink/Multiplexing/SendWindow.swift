@@ -37,6 +37,7 @@ struct SendWindow {
     private var period: Period?
     private var lastActive: Instant = Instant(nanoseconds: 0)
     private var lastDrained: Instant = Instant(nanoseconds: 0)
+    private var lastEmpty: Instant = Instant(nanoseconds: 0)
     /// While the window drains, the total that has to be acknowledged.
     private var drainEnd: Int?
 
@@ -45,7 +46,9 @@ struct SendWindow {
 
     var hasRoom: Bool { inFlight < size && drainEnd == nil }
     /// Whether a small record may still go out although the window is full.
-    var hasRoomInReserve: Bool { inFlight < size + Self.reserve }
+    var hasRoomInReserve: Bool {
+        inFlight < size + Self.reserve && sent - (drainEnd ?? sent) < Self.reserve
+    }
     /// The number of bytes that one traffic class may send in its round-robin turn. Each turn costs
     /// an acknowledgement and a partly filled packet.
     var quantum: Int { min(max(size / 16, min(bytesPerTurn, size / 2), 2 << 10), 256 << 10) }
@@ -99,13 +102,17 @@ struct SendWindow {
         guard length >= max(fastest.roundTrip, Self.periodMin) else { return }
         resize(after: current, with: fastest, now: now)
         period = Period(start: now)
-        guard now.since(lastDrained) > max(Self.drainIntervalMin, drainedRoundTrip * 20) else {
-            return
-        }
+        guard isDrainDue(now: now) else { return }
         period = nil
         lastDrained = now
         guard inFlight >= MultiplexMessage.acknowledgeAfter else { return }
         drainEnd = sent - MultiplexMessage.acknowledgeAfter + 1
+    }
+
+    /// A queue that was nearly empty needs no drain, unless the base was measured behind a queue.
+    private func isDrainDue(now: Instant) -> Bool {
+        let interval: Duration = max(Self.drainIntervalMin, drainedRoundTrip * 20)
+        return now.since(lastDrained) > interval * (now.since(lastEmpty) < interval ? 4 : 1)
     }
 
     private mutating func resize(after period: Period, with sample: QueueDelay.Sample, now: Instant)
@@ -114,7 +121,7 @@ struct SendWindow {
         var estimate: QueueDelay = delay ?? QueueDelay(sample, now: now)
         let queue: Duration = estimate.measure(sample, isDrained: period.isDrained, now: now)
         delay = estimate
-        if queue < estimate.margin / 2 { lastDrained = now }
+        if queue < estimate.margin / 2 { lastEmpty = now }
         let bytes: (Duration) -> Int = { Int(min(max(rate * $0.seconds, 0), Double(Self.sizeMax))) }
         bytesPerTurn = bytes(Self.turn)
         let unqueued: Duration = sample.roundTrip - queue
