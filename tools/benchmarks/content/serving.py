@@ -2,6 +2,7 @@
 """A release's files over HTTP, beside nginx."""
 
 import random
+from pathlib import Path
 
 from benchbed import Bed, median, memory_mib
 from harness import eventually
@@ -28,7 +29,9 @@ def serve(plan: Plan) -> Figures:
         nginx.start()
         bed.meshctl("content", "publish", "serve", nginx.folder, f"--data={server.data}")
         eventually(lambda: server.http("GET", "/content/serve/small.bin").status == 200, "the release", PATIENCE)
-        before = memory_mib(server.process.pid, "VmHWM")
+        # This resets the peak that publishing has left.
+        Path(f"/proc/{server.process.pid}/clear_refs").write_text("5")
+        before = memory_mib(server.process.pid, "VmRSS")
         figures: Figures = {}
         for name, clients in (("large", 1), ("large", 4), ("small", 4)):
             length = (nginx.folder / f"{name}.bin").stat().st_size
