@@ -71,6 +71,8 @@ class FailedDiskTests(unittest.TestCase):
         self.disk = Disk(self.sandbox)
         self.addCleanup(lambda: run("umount", "--lazy", self.disk.path))
         self.shop.data = shutil.copytree(self.shop.data, self.disk.path / "data")
+        # meshctl had synced these files, and an aborted file system would lose their copies.
+        run("sync", "--file-system", self.disk.path)
         self.centre.start()
         self.mesh.namespace(self.centre, "menu", "register")
         self.mesh.namespace(self.centre, "sold", "counter")
