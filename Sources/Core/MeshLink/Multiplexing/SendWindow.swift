@@ -28,7 +28,8 @@ struct SendWindow {
 
     private var size: Int = Self.initial
     private var bytesPerTurn: Int = 0
-    private var periodsOverTarget: Int = 0
+    /// The sizes that the latest periods needed, while their queue exceeded the target.
+    private var neededOverTarget: [Int] = []
     private var sent: Int = 0
     private(set) var acknowledged: Int = 0
     /// When the unacknowledged bytes were sent, by the total after them.
@@ -126,13 +127,16 @@ struct SendWindow {
         bytesPerTurn = bytes(Self.turn)
         let unqueued: Duration = sample.roundTrip - queue
         let needed: Int = bytes(unqueued + estimate.target)
-        periodsOverTarget = queue > estimate.target ? periodsOverTarget + 1 : 0
         if queue > estimate.target {
-            guard periodsOverTarget > Self.retransmissionPeriods else { return }
-            size = max(min(size, needed), size / 4 * 3, Self.sizeMin)
-        } else if queue < estimate.spareBelow, !period.isDrained {
+            neededOverTarget = neededOverTarget.suffix(Self.retransmissionPeriods) + [needed]
+            guard neededOverTarget.count > Self.retransmissionPeriods else { return }
+            size = min(size, neededOverTarget.reduce(Self.sizeMin, max))
+            return
+        }
+        if !period.isDrained { neededOverTarget = [] }
+        if queue < estimate.spareBelow, !period.isDrained {
             // Three round trips keep TCP busy through a retransmission.
-            size = max(size, needed, min(size * 2, bytes(sample.roundTrip * 3)))
+            size = max(size, needed, min(size * 2, bytes(unqueued * 3)))
         } else {
             size = max(size, needed + MultiplexMessage.acknowledgeAfter)
         }
