@@ -147,7 +147,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `starts the hold time anew once it has learnt the fleet`(hasPilot: Bool) {
+    func `restarts the hold time once the fleet is known`(hasPilot: Bool) {
         var rollout = restarted(stored: [4])
         var release: Release = channel.release(6, stages: [.sites(["pilot"]), .all])
         release.holdSeconds = 300

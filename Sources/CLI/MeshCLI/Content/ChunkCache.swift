@@ -89,7 +89,7 @@ struct ChunkCache {
     private func load() throws -> [[UInt8]: [Manifest.Chunk]] {
         let file = try OpenFile(open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC), name: path)
         var status = stat()
-        // Whoever can write the cache can choose the content of the next release.
+        // A user with write access to the cache controls the content of the next release.
         guard fstat(file.descriptor, &status) == 0, status.st_uid == geteuid(),
             status.st_mode & 0o077 == 0, status.st_size <= Self.bytesMax
         else { return [:] }

@@ -15,7 +15,7 @@ struct FilePairing {
     private static let predecessorsMax: Int = 4
     /// The words of a path, counted from its end, that are compared.
     private static let wordsMax: Int = 12
-    /// Two hashes can share a word of this many characters by chance.
+    /// A token of this many characters can occur in two unrelated hashes.
     private static let tolerance: Int = 2
 
     private var indexByPath: [String: Int] = [:]
