@@ -52,7 +52,8 @@ final class HoleMonitor: Sendable {
         for log in holes.logs.keys.sorted() {
             let omitted: SequenceSet = holes.omitted(
                 from: log, of: try origin(of: log, departed: evidence.departed),
-                witnesses: evidence.witnesses(of: log.scope, needsBarriers: true))
+                witnesses: evidence.witnesses(of: log.scope, needsBarriers: true),
+                relays: evidence.relays(to: log.author.node))
             if !omitted.ranges.isEmpty { try writer.purges.closeHoles(omitted, of: log) }
         }
     }
@@ -79,6 +80,7 @@ final class HoleMonitor: Sendable {
             !store.revoked.contains(author), !departed.contains(author.node)
         else { return .revoked }
         if author.ticket.site == own.ticket.site { return .neighbour }
-        return .remote(site: author.ticket.site, isAcknowledged: own.ticket.isCentral)
+        let site: String = author.ticket.site
+        return .remote(site: site, isAcknowledged: own.ticket.serves(site: site))
     }
 }

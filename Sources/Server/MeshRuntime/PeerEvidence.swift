@@ -11,6 +11,7 @@ internal import MeshTrust
 struct PeerEvidence: Sendable {
     private let peers: [PeerStatus]
     private let inclusions: Inclusions
+    private let membership: Membership
     /// The servers that have left the mesh, and so will prove nothing any more.
     let departed: Set<NodeID>
 
@@ -18,6 +19,7 @@ struct PeerEvidence: Sendable {
         departed = Set(engine.membership.members.lazy.filter { $0.state == .left }.map(\.node))
         peers = engine.peers
         inclusions = engine.inclusions
+        membership = engine.membership
     }
 
     var hasLinks: Bool { !peers.isEmpty }
@@ -42,6 +44,23 @@ struct PeerEvidence: Sendable {
             witnesses[peer.certificate.node, default: unproven].isLinked = true
         }
         return Array(witnesses.values)
+    }
+
+    /// The neighbours through which an author's records arrive now, if the topology gives this
+    /// server no link with the author or with its site.
+    func relays(to author: NodeID) -> Set<NodeID> {
+        guard let member = membership.member(author) else { return [] }
+        let linked: [Certificate] = peers.map(\.certificate).filter {
+            $0.ticket.site == member.site
+        }
+        if member.site == membership.identity.site {
+            let isBeyondOverlay: Bool =
+                member.state == .alive && !member.isLinked && !membership.isOverlayNeighbour(author)
+            return isBeyondOverlay ? Set(linked.map(\.node)) : []
+        }
+        guard linked.isEmpty else { return [] }
+        let site: [Member] = membership.members.filter { $0.site == member.site }
+        return Set(site.filter { $0.state == .alive }.flatMap(\.reachableVia))
     }
 
     private static func hasBarriers(_ peer: PeerStatus) -> Bool {

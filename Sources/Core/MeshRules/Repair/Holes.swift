@@ -14,7 +14,7 @@ package struct Holes: Sendable {
         /// which holes are not lost writes.
         case own(harmless: SequenceSet)
         case neighbour
-        /// A server of another site. This server acknowledges its writes only if it is central.
+        /// A server of another site. This server acknowledges its writes only as its centre.
         case remote(site: String, isAcknowledged: Bool)
         /// A server that will never link again.
         case revoked
@@ -38,8 +38,11 @@ package struct Holes: Sendable {
     }
 
     /// The holes of a log that may be closed.
-    package func omitted(from log: LogName, of origin: Origin, witnesses: [Witness]) -> SequenceSet
-    {
+    ///
+    /// - Parameter relays: the neighbours that replicate with the author in this server's place.
+    package func omitted(
+        from log: LogName, of origin: Origin, witnesses: [Witness], relays: Set<NodeID> = []
+    ) -> SequenceSet {
         guard let holes = logs[log], let foundAt = foundAt[log.scope] else { return SequenceSet() }
         let sound: [Witness] = witnesses.filter { witness in
             guard let since = witness.includedSince, let condition = witness.condition else {
@@ -48,7 +51,8 @@ package struct Holes: Sendable {
             return since >= foundAt && condition.isFilled && !condition.hasHoles
         }
         let isProven: Bool = sound.contains { witness in
-            switch origin {
+            if relays.contains(witness.node) { return true }
+            return switch origin {
             case .own, .revoked: true
             case .neighbour: witness.node == log.author.node
             case .remote(let site, let isAcknowledged): !isAcknowledged || witness.site == site
