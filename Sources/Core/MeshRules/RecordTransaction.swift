@@ -199,13 +199,15 @@ package struct RecordTransaction: Sendable {
                 }
             case .ingest(let received, let records):
                 writer.signDrafts(in: &work)
+                let returned: [LogName] = ReturnedLogs.logs(
+                    in: received.message, at: context.node, before: work)
                 let outcome: IngestOutcome = ingester.ingest(
                     received, records: records, localAuthor: &writer.author, in: &work,
                     followUps: &followUps)
                 if revealsRollback(received.message, outcome) {
                     SeriesAllocator.endAllSeries(in: &work)
                 }
-                ReturnedLogs.add(received.message, outcome: outcome, at: context.node, in: &work)
+                if outcome.hasAdvanced { ReturnedLogs.add(returned, to: &work) }
                 jobResult = .ingested(outcome)
             case .malformedMessage:
                 var outcome = IngestOutcome()

@@ -13,19 +13,27 @@ package enum ReturnedLogs {
         "returned \(log.scope) \(log.author.generation)"
     }
 
-    /// The same for all the lineage summaries of a scope.
-    package static func name(ofSummariesIn scope: Scope) -> String { "returned \(scope)" }
-
-    static func add(
-        _ message: CommitsMessage, outcome: IngestOutcome, at node: NodeID, in work: inout Workspace
-    ) {
-        guard message.author.node == node, outcome.hasAdvanced else { return }
-        if message.author.generation.isSummary {
-            return work.setMetadata(name(ofSummariesIn: message.scope), to: [1])
-        }
+    /// This server's logs of which a message, or a lineage summary in it, knows more than the store.
+    static func logs(in message: CommitsMessage, at node: NodeID, before work: Workspace)
+        -> [LogName]
+    {
+        guard message.author.node == node else { return [] }
+        let ends: [Dot] =
+            message.author.generation.isSummary
+            ? message.commits.flatMap(\.header.inheritedEnds)
+            : [Dot(author: message.author, sequence: message.through)]
         // A peer that lags may resend a log that this server has removed as spent.
         let generations: ScopeGenerations = work.generations(in: message.scope)
-        if generations.isSummarised(message.author, through: message.through) { return }
-        work.setMetadata(name(of: message.log), to: [1])
+        return ends.compactMap { end in
+            let log = LogName(scope: message.scope, author: end.author)
+            let isKnown: Bool =
+                end.sequence <= work.head(log).frontier
+                || generations.isSummarised(end.author, through: end.sequence)
+            return isKnown ? nil : log
+        }
+    }
+
+    static func add(_ logs: [LogName], to work: inout Workspace) {
+        for log in logs { work.setMetadata(name(of: log), to: [1]) }
     }
 }

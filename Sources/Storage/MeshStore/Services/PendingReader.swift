@@ -55,9 +55,7 @@ package struct PendingReader: Sendable {
 
 extension RecordSnapshot {
     fileprivate func wasReturned(_ log: LogName) throws -> Bool {
-        if try metadata(ReturnedLogs.name(of: log)) != nil { return true }
-        return try metadata(ReturnedLogs.name(ofSummariesIn: log.scope)) != nil
-            && summarisedLogs(in: log.scope)[log.author] != nil
+        try metadata(ReturnedLogs.name(of: log)) != nil
     }
 
     /// Whether every record of a range is stored, and is live or has a live successor.
