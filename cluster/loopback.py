@@ -5,9 +5,11 @@
 It gives each server in DIR/nodes free ports, writes its settings to DIR/NODE.env, and prints 'ready'. Servers also dial
 addresses that they learn by gossip, so each site's links go through an HTTP CONNECT proxy. While DIR/SITE.cut exists,
 nothing passes between that site and the others. As with a cut cable, the servers get no error.
+The sites in $LAB_SHARED have each other as seeds, and no cut separates them.
 """
 
 import asyncio
+import os
 import random
 import socket
 import sys
@@ -52,6 +54,7 @@ class Network:
         ports = free_ports()
         rows = [line.split() for line in (directory / "nodes").read_text().splitlines()]
         self.directory: Path = directory
+        self.shared: set[str] = set(os.environ.get("LAB_SHARED", "").split(","))
         self.servers: list[Server] = [Server(row[0], row[1], next(ports), next(ports)) for row in rows]
 
     async def run(self) -> None:
@@ -63,7 +66,8 @@ class Network:
         await asyncio.gather(*(proxy.serve_forever() for proxy in proxies.values()))
 
     def write_settings(self, server: Server, proxy_port: int) -> None:
-        seeds = [other.address for other in self.servers if other != server and other.site in (server.site, "centre")]
+        sites = {server.site, "centre"} | (self.shared if server.site in self.shared else set())
+        seeds = [other.address for other in self.servers if other != server and other.site in sites]
         settings = [
             "MESH_DISCOVERY_ENABLED=false",
             "MESH_HTTP_ANNOUNCE=false",
@@ -85,6 +89,8 @@ class Network:
                 to_client.write(b"HTTP/1.1 403 Forbidden\r\n\r\n")
                 return
             crossed = {site} ^ {targets[0].site}
+            if crossed <= self.shared:
+                crossed = set()
             await self.wait_until_online(crossed)
             from_server, to_server = await asyncio.open_connection(HOST, targets[0].mesh_port)
             to_client.write(b"HTTP/1.1 200 OK\r\n\r\n")

@@ -21,6 +21,7 @@ struct EngineScript {
     private var links: [LinkID] = []
     private var linkCount: UInt64 = 0
     private var storeRequests: [Effect] = []
+    private var lastTunnel: TunnelEnd?
     /// What the engine's latest probe has listed, so that a peer can reply to it.
     private var lastListing: ScopeListing?
     /// Whether a request to leave the mesh awaits its response.
@@ -64,6 +65,7 @@ struct EngineScript {
                 .store(.checkListing):
                 storeRequests.append(effect)
             case .send(_, .probe(let bytes)): lastListing = (try? Probe(decoding: bytes))?.listing
+            case .openTunnel(let tunnel): lastTunnel = tunnel
             case .handedOver:
                 precondition(isLeaving, "a handover finished without a request")
                 isLeaving = false
@@ -105,8 +107,27 @@ struct EngineScript {
             case 6: if !isLeaving { step(.cancelDeparture) }
             default: step(.hasLosingCommits(of: [member().certificate.node]))
             }
+        case 8: useTunnel()
         default: receiveMessage()
         }
+    }
+
+    /// Acts as a peer on any tunnel, or as the link on the engine's own.
+    private mutating func useTunnel() {
+        let bytes = [UInt8](repeating: 0, count: Int(byte()) * 128)
+        let choice: UInt8 = byte()
+        guard let tunnel = lastTunnel, choice < 64 else {
+            let bodies: [RelayFrame.Body] = [
+                .open(site: member().certificate.ticket.site, topic: "link"),
+                .data(bytes, isLast: false), .credit, .close(failure: ""),
+            ]
+            let frame = RelayFrame(
+                call: UInt64(byte() % 4), isReply: choice & 4 == 4, bodies[Int(choice % 4)])
+            if let id = anyLink() { step(.message(id, LinkMessage.tunnel(frame).encoded)) }
+            return
+        }
+        if choice < 16 { return link(through: tunnel) }
+        step(.tunnel(tunnel.id, choice < 24 ? .closed : .bytes(bytes)))
     }
 
     private mutating func anyLink() -> LinkID? {
@@ -118,7 +139,7 @@ struct EngineScript {
         Self.members[1 + Int(byte()) % (Self.members.count - 1)]
     }
 
-    private mutating func link() {
+    private mutating func link(through tunnel: TunnelEnd? = nil) {
         linkCount += 1
         let (id, member) = (LinkID(linkCount), member())
         let flags = byte()
@@ -130,10 +151,12 @@ struct EngineScript {
                     certificate: member.certificate, version: "1", salt: Salt([1]),
                     epoch: UInt32(flags >> 4),
                     wireVersion: flags & 4 == 4 ? LinkSpecification.barriersVersion : 1),
-                LinkOrigin(
-                    remote: "h:1", dialled: flags & 1 == 1 ? Self.seed : nil,
-                    isLocal: flags & 2 == 2, interface: flags & 2 == 2 ? "eth0" : nil, host: "h",
-                    datagramKey: .zero)))
+                tunnel.map { LinkOrigin(through: $0, datagramKey: .zero) }
+                    ?? LinkOrigin(
+                        remote: "h:1", dialled: flags & 1 == 1 ? Self.seed : nil,
+                        isLocal: flags & 2 == 2, interface: flags & 2 == 2 ? "eth0" : nil,
+                        host: "h",
+                        datagramKey: .zero)))
     }
 
     private mutating func receiveMessage() {

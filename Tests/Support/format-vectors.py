@@ -147,6 +147,11 @@ def write_probe_replies() -> None:
     write("link-message", "probe-reply-ok", "The reply barrier-reply-ok.", bytes([116]) + reply)
 
 
+def write_tunnel_frames() -> None:
+    write("link-message", "tunnel-open-ok", "Site s1 opens tunnel 7.", bytes([122]) + u64(7) + b"\0\0\2s1\4link")
+    write("link-message", "tunnel-data-ok", "The centre's end sends bytes.", bytes([122]) + u64(7) + b"\1\1MSH1")
+
+
 def write_barrier_requests() -> None:
     wanted, passed = bytes([118]) + u64(7) + MENU, bytes([120]) + u64(7) + MENU
     write("link-message", "barrier-wanted-ok", "Request 7 for a barrier in menu@all.", wanted)
@@ -431,6 +436,7 @@ if __name__ == "__main__":
     write_probes()
     write_probe_replies()
     write_barrier_requests()
+    write_tunnel_frames()
     write_fences()
     write_report_issues()
     write_rights()

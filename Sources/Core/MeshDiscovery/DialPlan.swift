@@ -61,6 +61,8 @@ package struct DialPlan: Sendable {
         package var lastFailure: DialFailure?
         /// Recent dials that only reached a server which was already linked.
         var repeats: Int = 0
+        /// The host's rank for the path to the address, where lower is better.
+        var cost: Int = .max
         var nextDial: Instant
         var lastDial: Instant?
         var lastSeen: Instant
@@ -134,6 +136,12 @@ package struct DialPlan: Sendable {
     }
 
     package func knows(_ address: Address) -> Bool { targets[address] != nil }
+
+    package func node(at address: Address) -> NodeID? { targets[address]?.node }
+
+    package mutating func setCost(_ cost: Int, of address: Address) {
+        targets[address]?.cost = cost
+    }
 
     /// Records another node's beacon from an address on a local segment.
     package mutating func receiveBeacon(
@@ -221,10 +229,12 @@ package struct DialPlan: Sendable {
     ///
     /// - Parameters:
     ///   - limit: the maximum number to return. The rest stay due.
+    ///   - costs: linked nodes to dial nevertheless, at addresses that cost less than their link.
     ///   - bypassed: servers to avoid. Their seeds are still dialled, and may reach other servers.
     ///   - verdict: decides whether to dial the node last known at an address.
     package mutating func takeDue(
-        now: Instant, linked: Set<NodeID>, bypassing bypassed: Set<NodeID> = [],
+        now: Instant, linked: Set<NodeID>, improving costs: [NodeID: Int] = [:],
+        bypassing bypassed: Set<NodeID> = [],
         atMost limit: Int = .max,
         verdict: (NodeID) -> Verdict = { _ in .wanted }
     ) -> [Address] {
@@ -236,7 +246,7 @@ package struct DialPlan: Sendable {
                 ready.append(address)
                 continue
             }
-            if linked.contains(node) { continue }
+            if linked.contains(node), target.cost >= costs[node] ?? .min { continue }
             switch target.isForced ? .wanted : verdict(node) {
             case .wanted: ready.append(address)
             case .skip: break

@@ -29,10 +29,8 @@ package struct Engine {
     package private(set) var membership: Membership
     private var links: LinkTable
     private var keepAlive: KeepAlive
-    private var dialler: Dialler
+    private var topology: Topology
     private var beacons: BeaconTimer
-    private var gateway: GatewayRole = GatewayRole()
-    private var shards: ShardTopology
     private var departure: Departure = Departure()
 
     // Who is trusted.
@@ -76,9 +74,8 @@ package struct Engine {
             own: own.node, seeds: seeds + configuredSeeds, tuning: dialling,
             entropy: SeededGenerator(seed: seed ^ 0x6469_616c), now: now)
         let selection = SeedSelection(configured: configuredSeeds, proven: seeds)
-        dialler = Dialler(own: own, plan: plan, seeds: selection, limits: limits, tuning: tuning)
+        topology = Topology(own: own, seeds: selection, plan: plan, limits: limits, tuning: tuning)
         beacons = BeaconTimer(now: now)
-        shards = ShardTopology(own: own)
         roster = Roster(own: own, limits: limits)
         enrolment = Enrolment(own: own, limits: limits, tuning: tuning)
         credentials = CredentialExchange(secretChanges: secrets, limits: limits)
@@ -92,12 +89,13 @@ package struct Engine {
     /// Takes one input, and returns the effects that the caller must perform, in order.
     package mutating func step(_ input: Input, at now: Instant) -> [Effect] {
         route(input, now)
+        if topology.fillSource.phase != .over { chooseFillSource(now) }
         for effect in membership.takeEffects() { perform(effect, now) }
         let effects: [Effect] = reportGossip.addingHeldReports(to: out.takeEffects(), now: now)
         // Show each sent message to `keepAlive`, and each request to store commits to `gateway`.
         for effect in effects {
             keepAlive.observe(effect, sender: replicator.sender, now: now)
-            if case .ingest = effect { gateway.ingestSubmitted() }
+            if case .ingest = effect { topology.gateway.ingestSubmitted() }
         }
         return effects
     }
@@ -109,11 +107,13 @@ package struct Engine {
         case .linkDown(let id, let reason): linkDown(id, reason, now: now)
         case .message(let id, let bytes): receive(bytes, on: id, now)
         case .progress(let id): if let link = links[id] { didTransferBytes(on: link, now) }
+        case .tunnel(let id, let event): topology.tunnels.handle(event, at: id, &out)
         case .datagram(let bytes, let host): membership.receive(bytes, from: host, now: now)
-        case .beaconReceived(let node, let incarnation, let address):
-            receive(beacon: .init(address: address, incarnation: incarnation, at: now), of: node)
+        case .beaconReceived(let node, let incarnation, let address, let cost):
+            receive(
+                .init(address: address, incarnation: incarnation, at: now, cost: cost), of: node)
         case .dialFailed, .dialAvoided, .mayDial, .listening:
-            dialler.handle(input, links: links, membership: &membership, now: now, &out)
+            topology.dialler.handle(input, links: links, membership: &membership, now: now, &out)
         case .networkChanged: networkChanged(now)
 
         case .committed(let messages): for message in messages { didCommit(message, now) }
@@ -145,12 +145,8 @@ package struct Engine {
         case .revocationVerified(let id, let isValid):
             if !isValid { links.punish(id, for: .forgery(.revocations), now: now, &out) }
         case .fleetChanged(let changes): apply(changes, now)
-        case .encrypted(let cipher): escrow.setOwnKey(cipher, links: links, &out)
-        case .keyEscrowed(let id, let keyID):
-            if let keyID, links[id] != nil { out.send(.deposited(keyID), to: id) }
-        case .escrowedKeyFound(let id, let key):
-            if let link = links[id] { escrow.returnKey(key, for: link, now: now, &out) }
-        case .unlock(let node, let host): escrow.unlock(node, host: host, now: now)
+        case .encrypted, .keyEscrowed, .escrowedKeyFound, .unlock:
+            escrow.handle(input, links: links, now: now, &out)
 
         case .handOver(let scopes, let isForced):
             departure.handOver(
@@ -168,7 +164,7 @@ package struct Engine {
         case .hostState(let state): selfCheck.host = state
         case .maintenance(let fact): if selfCheck.update(fact) { publishReport(now) }
         case .storeCounted(let counts): didCountRecords(counts, now)
-        case .downloading(let releases): gateway.downloading(releases, now: now)
+        case .downloading(let releases): topology.gateway.downloading(releases, now: now)
         }
     }
 
@@ -205,12 +201,12 @@ package struct Engine {
         // `delivered` says how far the centre has stored some logs. The gateway sends an empty one
         // to signal that its WAN link is busy but working.
         case .delivered(let positions) where positions.isEmpty && link.isSameSite:
-            gateway.receiveBusySignal(from: link.node, now: now)
+            topology.gateway.receiveBusySignal(from: link.node, now: now)
         case .delivered(let positions):
             let confirmed: [LogName] = delivery.receive(
                 positions, on: link, seen: replicator.broadcast.seen, links: links,
                 isLargeSite: membership.isLargeSite, &out)
-            gateway.centreConfirmed(confirmed, now: now)
+            topology.gateway.centreConfirmed(confirmed, now: now)
 
         case .ping(let number):
             out.send(.pong(number), to: id)
@@ -226,15 +222,15 @@ package struct Engine {
         case .metered:
             links.markMetered(link)
             keepAlive.markMetered(link)
+        case .tunnel(let frame): topology.tunnels.receive(frame, on: link, links: links, &out)
         case .goodbye: links.receiveGoodbye(on: link, &out)
         case .leaving(let isDeparting): links.setDeparting(id, isDeparting)
         case .referral(let certificates) where link.isCentral:
             linkDown(id, .otherShard, now: now)
-            dialler.referred(by: link.node, origin: link.origin, now: now)
-            ShardTopology.follow(referral: certificates, on: id, &out)
+            topology.follow(referral: certificates, on: link, now: now, &out)
 
         case .addresses(let node, let list):
-            dialler.receive(
+            topology.dialler.receive(
                 list, of: node, on: link, links: &links, membership: membership, now: now, &out)
         case .datagramKey(let key): membership.setKeys(link.node, sends: key, receives: nil)
         case .rumours(let bytes): try membership.receive(gossip: bytes, from: link.node, now: now)
@@ -259,12 +255,12 @@ package struct Engine {
         enrolment.closeExpired(now: now, &out)
         expireWrites(now)
         if isRevoked {
-            dialler.dialWhileRevoked(random: &random, now: now, &out)
+            topology.dialler.dialWhileRevoked(random: &random, now: now, &out)
             return membership.tick(now)
         }
         // Replication pauses after a store error, and the store counts as failed until it resumes.
         let isPaused: Bool = replicator.tick(isDiskFailing: selfCheck.isDiskFailing, now: now, &out)
-        if isPaused || selfCheck.isDiskFull { gateway.storeFailed(now: now) }
+        if isPaused || selfCheck.isDiskFull { topology.gateway.storeFailed(now: now) }
         maintainTopology(now)
         if let counter = beacons.due(siteSize: membership.siteSize, tuning, &random, now: now) {
             out.emit(.beacon(counter: counter))
@@ -312,7 +308,8 @@ package struct Engine {
         _ request: IngestRequest, _ outcome: IngestOutcome, on id: LinkID, now: Instant
     ) {
         let (message, link) = (request.message, links[id])
-        gateway.ingestCompleted(in: message.scope, madeProgress: outcome.madeProgress, now: now)
+        topology.gateway.ingestCompleted(
+            in: message.scope, madeProgress: outcome.madeProgress, now: now)
         replicator.didStore(message, outcome: outcome, from: id, links: links, now: now, &out)
         acks.didStore(message, outcome: outcome, isDeparting: departure.isDeparting, now: now, &out)
         if outcome.madeProgress { negotiator.storedRecords(in: message, routes: routes, &out) }
@@ -335,7 +332,8 @@ package struct Engine {
         }
         let isInSync: Bool = replicator.evaluate(result, of: session, on: link, now: now)
         if isInSync {
-            gateway.centreConfirmed(delivery.provenInSync(id, links: links, &out), now: now)
+            topology.gateway.centreConfirmed(
+                delivery.provenInSync(id, links: links, &out), now: now)
             departure.provenInSync(with: link, own: links.own, &out)
         }
         let next = replicator.advanceRound(result, of: session, on: link, isInSync: isInSync, &out)
@@ -350,6 +348,7 @@ package struct Engine {
         case .idle: replicator.scheduleNextRound(on: link, random: &random, now: now)
         // This WAN link will be closed in favour of the gateway's, so skip anti-entropy on it.
         case .initiate where !link.isSameSite && reliesOnGateway(now): break
+        case .initiate where topology.fillSource.holdsBack(link): checkLiveness(of: link, now)
         case .initiate, .respond:
             let opening: SyncMessage? = if case .respond(let first) = action { first } else { nil }
             delivery.roundBegan(on: link, own: links.own)
@@ -357,6 +356,7 @@ package struct Engine {
         }
     }
 
+    private var shards: ShardTopology { topology.shards }
     private var routes: RightsRoutes { RightsRoutes(links: links, membership: membership) }
 
     private mutating func expireWrites(_ now: Instant) {
@@ -382,17 +382,15 @@ package struct Engine {
         out.send(.datagramKey(origin.datagramKey), to: id)
         escrow.sendOwnKey(with: link, own: links.own, &out)
         membership.linked(link.node, host: origin.host, now: now)
-        dialler.linkUp(link, &out)
+        topology.dialler.linkUp(link, &out)
         credentials.add(link, &out)
         if departure.isDeparting { out.send(.leaving(true), to: id) }
         if link.isMetered { out.send(.metered, to: id) }
         replicator.offerLosingCommits(to: link, now: now, &out)
         reportGossip.sendAll(to: link, membership: membership, now: now, &out)
         // Announce a WAN link at once, before neighbours start anti-entropy on their own WAN links.
-        if !link.isSameSite {
-            gateway.announce(links, keepAlive, to: &membership, plan: dialler.plan, now: now)
-        }
-        if origin.dialled != nil { performSync(.initiate, on: link, now) }
+        if !link.isSameSite { topology.announce(links, keepAlive, to: &membership, now: now) }
+        if origin.isOutgoing { performSync(.initiate, on: link, now) }
     }
 
     /// Decides whether a new connection becomes a link. If it does not, the component that refused
@@ -404,19 +402,12 @@ package struct Engine {
             || enrolment.takeIfUnapproved(id, peer: peer, origin: origin, now: now, &out)
             || roster.rejectIfTicketUsed(id, peer: peer, &out)
         {
-            dialler.rejected(peer.node, origin: origin, now: now)
+            topology.dialler.rejected(peer.node, origin: origin, now: now)
             return false
         }
-        if shards.referIfMisplaced(
-            id, peer: peer, isDraining: departure.isDraining, enrolment: &enrolment, now: now, &out)
-        {
-            dialler.referred(by: peer.node, origin: origin, now: now)
-            return false
-        }
-        if let address = origin.dialled {
-            dialler.reached(peer, at: address, links: links, membership: membership, now: now, &out)
-        }
-        let admission = links.makeRoom(for: id, peer: peer, origin: origin, &out)
+        let admission: LinkTable.Admission = topology.admit(
+            id, peer: peer, origin: origin, isDraining: departure.isDraining, links: &links,
+            keepAlive: &keepAlive, membership: membership, enrolment: &enrolment, now: now, &out)
         if case .replaces(let old) = admission { discardState(of: old) }
         return admission != .rejected
     }
@@ -427,7 +418,7 @@ package struct Engine {
         replicator.linkDown(link, keepAlive: keepAlive, links: links, now: now, &out)
         out.emit(.log(.linkEnded(with: link.certificate, reason), id))
         keepAlive.linkDown(link, reason: reason, now: now, &out)
-        dialler.linkDown(link, isTicketShared: roster.isOwnTicketShared, now: now)
+        topology.dialler.linkDown(link, isTicketShared: roster.isOwnTicketShared, now: now)
         keepAlive.reportEnd(of: link, to: &membership, now: now)
         discardState(of: id)
     }
@@ -435,7 +426,7 @@ package struct Engine {
     private mutating func discardState(of id: LinkID) {
         keepAlive.remove(id)
         acks.remove(id)
-        dialler.remove(id)
+        topology.remove(id, &out)
         credentials.remove(id)
         escrow.remove(id)
         replicator.remove(id)
@@ -452,7 +443,7 @@ package struct Engine {
             replicator.sender.recordsInFlight(link.id) > 0 || replicator.isSyncing(link.id)
                 || selfCheck.isBehindCentre
         else { return }
-        gateway.signalBusyWAN(links: links, now: now, &out)
+        topology.gateway.signalBusyWAN(links: links, now: now, &out)
     }
 
     private mutating func checkLiveness(of link: Link, isUrgent: Bool = false, _ now: Instant) {
@@ -466,58 +457,61 @@ package struct Engine {
     /// Whether this server leaves the links to other sites to the gateway.
     private func reliesOnGateway(_ now: Instant) -> Bool {
         !escrow.needsCentre && (tuning.ownUplinkUntil ?? now) <= now
-            && gateway.reliesOnGateway(
-                links: links, keepAlive: keepAlive, membership: membership, plan: dialler.plan,
+            && topology.gateway.reliesOnGateway(
+                links: links, keepAlive: keepAlive, membership: membership, plan: topology.plan,
                 now: now)
     }
 
     private mutating func maintainTopology(_ now: Instant) {
-        if gateway.isCheckDue(now: now) { checkGateway(now) }
-        gateway.announce(links, keepAlive, to: &membership, plan: dialler.plan, now: now)
-        shards.closeSurplusLinks(links, &out)
+        if topology.gateway.isCheckDue(now: now) { checkGateway(now) }
+        topology.maintainUplink(
+            links: links, keepAlive: keepAlive, membership: &membership, now: now, &out)
         if reliesOnGateway(now) {
             GatewayRole.closeWANLinks(
                 links, membership: membership, isDiskFailing: selfCheck.isDiskFailing, &out)
         }
         dial(now)
-        dialler.closeSurplusLink(
+        topology.dialler.closeSurplusLink(
             links: links, membership: membership, isBusy: { replicator.isSyncing($0) }, now: now,
             &out)
     }
 
     private mutating func checkGateway(_ now: Instant) {
-        if selfCheck.host.diskCondition != .working { gateway.storeFailed(now: now) }
+        if selfCheck.host.diskCondition != .working { topology.gateway.storeFailed(now: now) }
         let expected = GatewayRole.Expectations(
             centralServers: shards.servingOwnSite, reports: reportGossip, lag: selfCheck.lag,
             ledger: receivesConfirmations ? delivery.ledger : nil)
-        gateway.check(
+        topology.gateway.check(
             expected, links: links, keepAlive: keepAlive, membership: &membership,
-            plan: dialler.plan, reports: reports, names: roster.names, now: now, &out)
+            plan: topology.plan, reports: reports, names: roster.names, now: now, &out)
     }
 
     private mutating func dial(_ now: Instant) {
-        guard dialler.plan.mayBeDue(now: now) else { return }
-        let wan: Dialler.WANPolicy = shards.dialPolicy(
-            links: links, plan: dialler.plan, reliesOnGateway: reliesOnGateway(now),
-            isDraining: departure.isDraining, triesOtherCentres: gateway.triesOtherCentres, now: now
-        )
-        dialler.dial(
-            wan, links: links, membership: membership, isRevoked: { roster.isRevoked($0) },
-            now: now, &out)
+        guard topology.plan.mayBeDue(now: now) else { return }
+        topology.dial(
+            reliesOnGateway: reliesOnGateway(now), isDraining: departure.isDraining, links: links,
+            membership: membership, roster: roster, now: now, &out)
     }
 
-    private mutating func receive(beacon: BeaconHistory.Entry, of node: NodeID) {
+    private mutating func chooseFillSource(_ now: Instant) {
+        let released: [Link] = topology.chooseFillSource(
+            links: links, keepAlive: keepAlive, credentials: credentials, replicator: replicator,
+            membership: &membership, now: now)
+        for link in released { tick(link, now) }
+    }
+
+    private mutating func receive(_ beacon: BeaconHistory.Entry, of node: NodeID) {
         guard node != links.own.node, !isRevoked, !roster.isRevoked(node) else { return }
         let link: Link? = links.link(to: node)
-        let result = dialler.receive(
-            beacon: beacon, of: node, link: link?.id, ownPort: membership.presence.port, &out)
+        let result = topology.dialler.receive(
+            beacon: beacon, of: node, link: link, ownPort: membership.presence.port, &out)
         if result == .scheduled { dial(beacon.at) }
         if result == .moved, let link { checkLiveness(of: link, isUrgent: true, beacon.at) }
     }
 
     private mutating func networkChanged(_ now: Instant) {
         beacons.expedite(now: now)
-        dialler.networkChanged(now: now)
+        topology.dialler.networkChanged(now: now)
         for id in links.ids { keepAlive.expedite(id, now: now) }
         nextLinkScan = now
     }
@@ -534,12 +528,13 @@ package struct Engine {
         case .wantCertificate(let node, let source):
             guard let link = links.link(to: source) else { return }
             credentials.requestCertificate(of: node, on: link.id, &out)
-        case .advertised(let id, let address): dialler.addGossiped(id, at: address, now: now, &out)
-        case .dial(let node): dialler.probe(node, membership: &membership, now: now)
+        case .advertised(let id, let address):
+            topology.dialler.addGossiped(id, at: address, now: now, &out)
+        case .dial(let node): topology.dialler.probe(node, membership: &membership, now: now)
         case .changed(let node, let state):
             roster.memberChanged(node, to: state, presence: membership.member(node)?.presence, &out)
             reportGossip.memberChanged(node, to: state)
-            updateShards(after: node, now)
+            topology.memberChanged(node, in: &membership, links: links, now: now, &out)
             negotiator.memberChanged(node, in: membership, roster: roster, shards: shards, &out)
             // Close the link to an unreachable member now, instead of waiting for it to time out.
             if state == .away, let link = links.link(to: node) { out.close(link, .peerUnreachable) }
@@ -550,7 +545,7 @@ package struct Engine {
         guard stored.certificate.node != links.own.node else { return }
         roster.restoreEarlierTickets(of: stored, &out)
         admit(stored.certificate, now)
-        dialler.restore(stored.certificate.node, at: stored.address, now: now)
+        topology.dialler.restore(stored.certificate.node, at: stored.address, now: now)
         reportGossip.restore(stored, mesh: membership.identity.mesh, now: now)
         membership.restoreDeparture(of: stored, now: now)
     }
@@ -569,16 +564,11 @@ package struct Engine {
         guard node != links.own.node else { return }
         enrolment.admitted(node)
         if roster.admit(certificate, to: &membership, now: now, &out) {
-            shards.admit(certificate)
-            updateShards(after: node, now)
+            topology.shards.admit(certificate)
+            topology.memberChanged(node, in: &membership, links: links, now: now, &out)
             roster.assignName(certificate, in: &membership, now: now)
         }
         negotiator.memberChanged(node, in: membership, roster: roster, shards: shards, &out)
-    }
-
-    private mutating func updateShards(after node: NodeID, _ now: Instant) {
-        guard let members = shards.memberChanged(node, membership: &membership) else { return }
-        dialler.centresChanged(to: members, links: links, membership: membership, now: now, &out)
     }
 
     private mutating func apply(_ revocation: Revocation, _ now: Instant) {
@@ -589,7 +579,8 @@ package struct Engine {
     private mutating func apply(_ changes: FleetState, _ now: Instant) {
         guard let previous = links.merge(changes) else { return }
         replicator.fleetChanged(since: previous, links: &links, now: now)
-        dialler.fleetChanged(since: previous, links: links, membership: membership, now: now, &out)
+        topology.dialler.fleetChanged(
+            since: previous, links: links, membership: membership, now: now, &out)
     }
 
     /// Sends all sites to other central servers, so that this one confirms no further record.
@@ -624,7 +615,7 @@ package struct Engine {
         guard selfCheck.mayReport else { return }
         let content: ServerReport.Content = selfCheck.content(
             unsent: unsent(now: now), centre: centreReach(now: now), clock: clock.host,
-            plan: dialler.plan, links: links, membership: membership, now: now)
+            plan: topology.plan, links: links, membership: membership, now: now)
         selfCheck.isReportDue = !reportGossip.publish(
             content, links: links, keepAlive: keepAlive, membership: membership, now: now, &out)
     }
@@ -649,10 +640,12 @@ extension Engine {
     package var pausedLogs: PausedLogs { replicator.receiver.pausedLogs }
     package var reports: ReportTable { reportGossip.table }
     /// Every address that was ever scheduled for dialling.
-    package var addresses: [DialPlan.Target] { dialler.plan.known }
+    package var addresses: [DialPlan.Target] { topology.plan.known }
     /// What anti-entropy has shown of every node that was ever linked.
     package var syncStates: [NodeID: PeerSyncState] { replicator.progress.all }
     package var inclusions: Inclusions { replicator.inclusions }
+    /// The sites that reach the centre through this server.
+    package var carriedSites: [String] { topology.tunnels.carriedSites }
     package var partitions: ShardMap { shards.map }
     /// Whether this server is revoked, in which case it keeps no links.
     package var isRevoked: Bool { roster.isSelfRevoked }

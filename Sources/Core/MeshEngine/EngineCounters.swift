@@ -92,6 +92,10 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case syncRefused = "sync_refused"
     case syncUnanswered = "sync_unanswered"
     case ticketUsedTwice = "ticket_used_twice"
+    /// A tunnel was closed because it exceeded its window or its queue.
+    case tunnelOverLimit = "tunnel_over_limit"
+    /// This server could not or would not carry another site's link.
+    case tunnelRefused = "tunnel_refused"
     case approvalsOverLimit = "waiting_over_limit"
     case ackRequestsOverLimit = "want_over_limit"
     /// A request for an acknowledgement was not permitted, or could not be relayed.

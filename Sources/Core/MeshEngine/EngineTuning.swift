@@ -93,6 +93,10 @@ package struct EngineTuning: Sendable {
     package var idlePongTimeout: Duration = .seconds(4)
     /// Until then, a server links with the centre even if it is not the gateway.
     package var ownUplinkUntil: Instant?
+    /// Whether other sites may reach the centre through this server.
+    package var carriesOthers: Bool = true
+    /// Whether the database is new or restored, so that it should fill from a neighbour.
+    package var startsUnfilled: Bool = false
     /// `pingInterval` and `silenceMax` on a metered link.
     package var meteredPingInterval = Duration.seconds(90)
     package var meteredSilenceMax = Duration.seconds(180)

@@ -33,10 +33,12 @@ package enum Input: Sendable {
     case message(LinkID, [UInt8])
     /// Part of a message has arrived, or the peer has acknowledged part of one.
     case progress(LinkID)
+    /// The link at this end of a tunnel has written bytes, or has closed.
+    case tunnel(TunnelID, TunnelEvent)
     /// A datagram has arrived. Its source has no port.
     case datagram([UInt8], from: String)
-    /// An authentic beacon of another node has arrived.
-    case beaconReceived(NodeID, Incarnation, address: Address)
+    /// An authentic beacon of another node has arrived. Its `cost` is as in `LinkOrigin`.
+    case beaconReceived(NodeID, Incarnation, address: Address, cost: Int = 0)
     /// Another process has sent a beacon under this node's key.
     case cloneBeaconReceived
     /// Another process keeps using this key, possibly on another LAN.
@@ -163,7 +165,7 @@ package struct KnownNode: Sendable {
 package struct LinkOrigin: Sendable {
     /// The other end, `host:port`.
     package let remote: String
-    /// The address that was dialled; nil if the peer dialled.
+    /// The address that was dialled; nil if the peer dialled, or if the link is carried.
     package let dialled: Address?
     /// Whether the peer is on a local segment.
     package internal(set) var isLocal: Bool
@@ -179,6 +181,22 @@ package struct LinkOrigin: Sendable {
     package let roundTrip: Duration
     /// Whether this server pays for traffic to other sites.
     package let isMetered: Bool
+    /// The host's rank for the path. A link moves to an address with a lower cost.
+    package var cost: Int = 0
+    private var tunnel: TunnelEnd?
+
+    /// The server of another site through which the link runs, if any.
+    package var carrier: Certificate? { tunnel?.carrier }
+    /// Whether this server has opened the link.
+    package var isOutgoing: Bool { tunnel?.id.isOutgoing ?? (dialled != nil) }
+
+    package init(through tunnel: TunnelEnd, datagramKey: Bytes32, isMetered: Bool = false) {
+        let carrier: Ticket = tunnel.carrier.ticket
+        self.init(
+            remote: "via \(carrier.site)/\(carrier.node)", dialled: nil, isLocal: false,
+            host: nil, datagramKey: datagramKey, isMetered: isMetered)
+        self.tunnel = tunnel
+    }
 
     package init(
         remote: String, dialled: Address?, isLocal: Bool, isOnDiscoveryLAN: Bool = false,
@@ -221,6 +239,9 @@ package enum Effect: Sendable {
     case close(LinkID, reason: CloseReason)
     /// The dial makes no link if it reaches one of the avoided servers.
     case dial(Address, avoiding: Set<NodeID>)
+    /// The host begins a handshake on a tunnel. It later posts `linkUp`, or closes the tunnel.
+    case openTunnel(TunnelEnd)
+    case tunnel(TunnelID, TunnelEvent)
     case datagram(address: Address, [UInt8])
     /// The beacon goes out on every interface.
     case beacon(counter: UInt64)

@@ -20,6 +20,8 @@ package enum LinkSpecification {
     static let arrivalTimeVersion: UInt8 = 6
     /// The first version that has barriers.
     package static let barriersVersion: UInt8 = 6
+    /// The first version whose links can carry another link.
+    package static let tunnelsVersion: UInt8 = 6
     /// The preamble has the magic, the version range, the mesh secret's epoch and feature flags.
     package static let preambleByteCount = 12
     package static let handshakeBytesMax = 4096

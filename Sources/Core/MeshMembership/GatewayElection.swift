@@ -23,6 +23,10 @@ struct GatewayElection: Sendable {
 
     func isBypassed(_ node: NodeID) -> Bool { bypassed.contains(node) }
 
+    func holdersOfUplinks(in table: MemberTable) -> [NodeID] {
+        table.siteMembers { $0.isActive && $0.presence?.wan == .linked && !isBypassed($0.node) }
+    }
+
     /// Caches the winner until `invalidate` or a change of the bypassed set.
     mutating func refresh(own: Presence, table: MemberTable) {
         cachedWinner = winner(own: own, table: table)

@@ -120,6 +120,9 @@ package struct Membership: Sendable {
         table[node].map { $0.isActive && $0.presence?.wan == .linked } ?? false
     }
 
+    /// The neighbours that claim an uplink, and that this server has not bypassed.
+    package var neighboursWithUplink: [NodeID] { election.holdersOfUplinks(in: table) }
+
     /// Whether the neighbour `node` reports an overdue ping on each of its paths to the centre.
     package func isCentreSilent(accordingTo node: NodeID) -> Bool {
         remote.isCentreSilent(accordingTo: node, table: table)

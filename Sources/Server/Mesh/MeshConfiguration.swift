@@ -24,6 +24,8 @@ public struct MeshConfiguration: Sendable {
     public var proxy: HTTPProxy?
     /// Whether links to other sites minimise idle traffic, at the cost of slower failure detection.
     public var isMetered = false
+    /// Whether other sites may reach the centre through this node. By default, unless `isMetered`.
+    public var carriesOtherSites: Bool?
     /// The longest idle time before a ping if `isMetered` is set, from 5 to 90 seconds.
     package var keepAlive = Duration.seconds(90)
     /// Whether the node starts with a link of its own to the centre, to try a new proxy.

@@ -74,6 +74,8 @@ package struct EngineDriver {
             host.close(link, reason: reason)
             scheduler.post(.linkDown(link, reason: reason))
         case .dial(let address, let avoided): host.dial(address, avoiding: avoided)
+        case .openTunnel(let tunnel): host.open(tunnel)
+        case .tunnel(let tunnel, let event): host.deliver(event, to: tunnel)
         case .datagram(let address, let bytes): host.send(datagram: bytes, to: address)
         case .beacon(let counter): host.sendBeacon(counter: counter)
         case .ingest(let link, let incoming): requests.ingest(incoming, from: link)

@@ -46,6 +46,11 @@ package protocol NodeHost {
     /// Dials a peer, and later posts `linkUp`, `dialAvoided` or `dialFailed`.
     func dial(_ address: Address, avoiding avoided: Set<NodeID>)
 
+    /// Runs a link on a tunnel, and posts what it writes as `Input.tunnel`.
+    func open(_ tunnel: TunnelEnd)
+
+    func deliver(_ event: TunnelEvent, to tunnel: TunnelID)
+
     /// Sends a datagram of the failure detector.
     func send(datagram: [UInt8], to address: Address)
 

@@ -107,10 +107,12 @@ package final class NodeRuntime: Sendable {
                 isCentral: ticket.isCentral),
             incarnation: store.reader.incarnation, port: settings.port,
             priority: settings.gatewayPriority, seed: random(), now: now)
+        var tuning: EngineTuning = settings.tuning
+        tuning.startsUnfilled = store.reader.accessScopes.isNewOrRestored
         let engine = Engine(
             own: identity.certificate, membership: membership, seeds: settings.seeds,
             configuredSeeds: settings.configuredSeeds, secrets: identity.secrets.changes,
-            tuning: settings.tuning, seed: random(), now: now)
+            tuning: tuning, seed: random(), now: now)
         return EngineDriver(
             engine, writer: store.writer, scheduler: scheduler, requests: requests, writes: writes,
             rebalancer: rebalancer, catchUp: catchUpMonitor, handover: handover)

@@ -136,6 +136,28 @@ package final class LinkPort: Sendable {
         }
     }
 
+    /// Runs a link on bytes that the caller transports.
+    ///
+    /// - Parameter established: replaces the port's callback of that name.
+    package func openPipe(
+        isInitiator: Bool, reader: @escaping LinkPipe.Reader,
+        established: @escaping @Sendable (LinkConnection, LinkMachine.Peer) -> Void
+    ) throws -> LinkPipe {
+        let link: Dialler.Initializer = { [self] channel in
+            var callbacks: LinkCallbacks = callbacks
+            callbacks.established = established
+            let handler = LinkHandler(
+                machine: makeMachine(isInitiator: isInitiator, on: channel.eventLoop),
+                number: takeNumber(), dialled: nil, callbacks: callbacks,
+                limits: limits.connection, shared: shared)
+            handler.isProxied = true
+            return channel.eventLoop.makeCompletedFuture {
+                try channel.pipeline.syncOperations.addHandler(handler)
+            }
+        }
+        return try LinkPipe(on: group.next(), link: link, reader: reader)
+    }
+
     /// Keeps dials that are under way from connecting again. Call it before the group shuts down.
     package func stopDialling() { state.withLock { $0.mayDial = false } }
 
@@ -166,22 +188,16 @@ package final class LinkPort: Sendable {
     /// - Parameter attempt: nil for an incoming connection.
     private func prepare(_ channel: any Channel, for attempt: Attempt?) -> EventLoopFuture<Void> {
         let dialled = attempt?.address
-        let number: UInt64 = state.withLock { state in
-            defer { state.nextNumber += 1 }
-            return state.nextNumber
-        }
+        let number: UInt64 = takeNumber()
         guard dialled != nil || admit(channel, as: number) else { return channel.close() }
-        let secret = Bytes32(Sodium.random(32)) ?? .zero
         let epochCount = identity.secrets.all.count
         let epochsBack =
             attempt.map { attempt in
                 state.withLock { $0.epochs.epochsBack(attempt.peerKey, of: epochCount) }
             } ?? 0
         return channel.eventLoop.makeCompletedFuture {
-            var machine = LinkMachine(
-                identity: identity, isInitiator: dialled != nil, expecting: nil,
-                ephemeral: AgreementKey(secret: secret), epochsBack: epochsBack,
-                codec: codec(on: channel.eventLoop))
+            var machine: LinkMachine = makeMachine(
+                isInitiator: dialled != nil, epochsBack: epochsBack, on: channel.eventLoop)
             machine.avoided = attempt?.avoided ?? []
             let handler = LinkHandler(
                 machine: machine, number: number, dialled: dialled, callbacks: trackedCallbacks(),
@@ -202,6 +218,22 @@ package final class LinkPort: Sendable {
             }
             try channel.pipeline.syncOperations.addHandler(handler)
         }
+    }
+
+    private func takeNumber() -> UInt64 {
+        state.withLock { state in
+            defer { state.nextNumber += 1 }
+            return state.nextNumber
+        }
+    }
+
+    private func makeMachine(isInitiator: Bool, epochsBack: Int = 0, on loop: any EventLoop)
+        -> LinkMachine
+    {
+        let secret = Bytes32(Sodium.random(32)) ?? .zero
+        return LinkMachine(
+            identity: identity, isInitiator: isInitiator, expecting: nil,
+            ephemeral: AgreementKey(secret: secret), epochsBack: epochsBack, codec: codec(on: loop))
     }
 
     private func admit(_ channel: any Channel, as number: UInt64) -> Bool {

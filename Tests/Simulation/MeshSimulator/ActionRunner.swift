@@ -43,15 +43,8 @@ struct ActionRunner {
         case .failOver(let name): on(name, workload.clients.failOver)
         case .visitors(let name, let count): on(name) { oneShotWriters.write(count: count, at: $0) }
 
-        case .wan(let site, isCut: true): network.conditions.partitionedSites.insert(site)
-        case .wan(let site, isCut: false): network.reconnect(site: site)
-        case .oneWay(let site, isOutward: true): network.conditions.outboundBlocked.insert(site)
-        case .oneWay(let site, isOutward: false): network.conditions.inboundBlocked.insert(site)
-        case .cable(let name, isOut: true): on(name, network.unplug)
-        case .cable(let name, isOut: false): on(name, network.plugIn)
-        case .block(let first, let second, let isBlocked): block(first, from: second, isBlocked)
-        case .loss(let probability): network.conditions.loss = probability
-        case .bandwidth(let kilobits): network.conditions.bytesPerSecond = kilobits * 125
+        case .wan, .cutLine, .shareLAN, .oneWay, .cable, .block, .loss, .bandwidth:
+            changeNetwork(action)
 
         case .start(let name): on(name) { servers.start($0) }
         case .stop(let name): on(name, servers.stop)
@@ -88,6 +81,23 @@ struct ActionRunner {
 
         case .expect(let name, let expectation): on(name) { check(expectation, at: $0) }
         case .mix(let duration): mix(until: scheduler.now.advanced(by: duration))
+        }
+    }
+
+    private func changeNetwork(_ action: Scenario.Action) {
+        switch action {
+        case .wan(let site, isCut: true): network.conditions.partitionedSites.insert(site)
+        case .wan(let site, isCut: false): network.reconnect(site: site)
+        case .cutLine(let site): network.conditions.cutLines.insert(site)
+        case .shareLAN: network.sitesShareLAN = true
+        case .oneWay(let site, isOutward: true): network.conditions.outboundBlocked.insert(site)
+        case .oneWay(let site, isOutward: false): network.conditions.inboundBlocked.insert(site)
+        case .cable(let name, isOut: true): on(name, network.unplug)
+        case .cable(let name, isOut: false): on(name, network.plugIn)
+        case .block(let first, let second, let isBlocked): block(first, from: second, isBlocked)
+        case .loss(let probability): network.conditions.loss = probability
+        case .bandwidth(let kilobits): network.conditions.bytesPerSecond = kilobits * 125
+        default: log.fail("\(action) does not change the network")
         }
     }
 

@@ -60,6 +60,20 @@ private final class SimulatedPath {
 /// delay urgent records. In raw messages, the first byte is the type: 38 is content, 69 a fragment,
 /// 71 an acknowledgement and 73 an announcement of blocks retained from an earlier link.
 @Suite struct `A multiplexer` {
+    @Test(arguments: [100, 30_000])
+    func `gives carried links an eighth of a full line`(frameSize: Int) throws {
+        let path = SimulatedPath()
+        let frame = RelayFrame(
+            call: 1, isReply: false, .data(randomBytes(frameSize), isLast: false))
+        let carried = LinkMessage.tunnel(frame).encoded
+        for _ in 0..<(600_000 / frameSize) { path.sender.send(carried) }
+        path.sender.send(records("orders", randomBytes(700_000)))
+        path.sender.send(LinkMessage.syncEnd.encoded)
+        try path.run(seconds: 150)
+        let end = try #require(path.delivered.firstIndex(of: LinkMessage.syncEnd.encoded))
+        #expect((85_000...110_000).contains((end - 1) * carried.count))
+    }
+
     /// The expected order is: the ordinary ping (7), the policies in `_mesh` (4), the short scope
     /// (3), the long scope (1, 2), the messages that must not overtake records (5, 6) and content
     /// (0).

@@ -82,6 +82,10 @@ enum FeedVectors {
         #expect(reply.coverage.covered == [true, false])
         let messages: [String: LinkMessage] = [
             "probe": .probe(probe.encoded), "probe-reply": .probeReply(reply.encoded),
+            "tunnel-open": .tunnel(
+                RelayFrame(call: 7, isReply: false, .open(site: "s1", topic: "link"))),
+            "tunnel-data": .tunnel(
+                RelayFrame(call: 7, isReply: true, .data(Array("MSH1".utf8), isLast: false))),
             "barrier-wanted": .barrierWanted(7, menu),
             "barrier-passed": .barrierPassed(7, menu, isFilled: true, hasHoles: false),
         ]

@@ -18,6 +18,8 @@ struct GatewayRole {
     private static let transitTime: Duration = .seconds(2)
     private static let busySignalInterval: Duration = .seconds(2)
 
+    /// Whether this server leaves the role to others, whatever its priority.
+    var isStandingBack: Bool = false
     private var uplink: Uplink = Uplink()
     private var monitor: GatewayMonitor = GatewayMonitor()
     /// The bytes that have arrived of each release (published set of files) being downloaded.
@@ -41,7 +43,7 @@ struct GatewayRole {
             return false
         }
         let shouldTakeOver = membership.hasPriorityOverGateway && uplink.mayBeGatewayAgain(now: now)
-        return !shouldTakeOver
+        return isStandingBack || !shouldTakeOver
     }
 
     /// Closes the links to other sites of a server that relies on its gateway.
@@ -70,13 +72,21 @@ struct GatewayRole {
         _ links: LinkTable, _ keepAlive: KeepAlive, to membership: inout Membership, plan: DialPlan,
         now: Instant
     ) {
+        if isStandingBack { return membership.declare(wan: .broken) }
         let needsLink: Bool =
             membership.gateway == links.own.node
             && Self.hasUplinkAddress(ownSite: links.own.ticket.site, membership, plan: plan)
         let isFailing: Bool = Self.areAllUplinksFailing(links, keepAlive, now: now)
         if isFailing { uplink.linkFailed(now: now) }
         let hasLink: Bool = !isFailing && Self.hasUplink(links, membership, plan: plan)
-        membership.declare(wan: uplink.state(hasLink: hasLink, needsLink: needsLink, now: now))
+        var state: Presence.WAN = uplink.state(hasLink: hasLink, needsLink: needsLink, now: now)
+        // `CarrierChoice` explains this rank.
+        if state == .broken, !isFailing, uplink.isStoreWorking(now: now),
+            links.unordered.contains(where: { $0.isCentral && $0.isCarried })
+        {
+            state = .untried
+        }
+        membership.declare(wan: state)
     }
 
     // MARK: Evidence
@@ -236,7 +246,7 @@ struct GatewayRole {
     ) -> Bool {
         guard links.unordered.contains(where: { !$0.isSameSite }) else { return false }
         return links.own.ticket.isCentral
-            || links.unordered.contains { !$0.isSameSite && $0.isCentral }
+            || links.unordered.contains { !$0.isSameSite && $0.isCentral && !$0.isCarried }
             || !plan.contains {
                 $0.isUnreachedSeed || $0.node.flatMap(membership.member)?.isCentral == true
             }

@@ -9,6 +9,7 @@ struct BeaconHistory {
         let address: Address
         let incarnation: Incarnation
         let at: Instant
+        var cost: Int = 0
     }
 
     /// The oldest first.

@@ -20,6 +20,7 @@ package enum CloseReason: Hashable, Sendable {
     case otherGateway
     case otherShard
     case notInOverlay
+    case misdirected
     case malformed(Part, WireError)
     case overCredit
     case unsolicitedSync
@@ -73,6 +74,7 @@ extension CloseReason: CustomStringConvertible {
         case .tooManyLinks: "too many links"
         case .otherGateway: "another server is this site's gateway"
         case .otherShard: "another partition serves the site"
+        case .misdirected: "a carried link must lead from a site to the centre"
         case .notInOverlay: "the peer is no longer a gossip neighbour"
         case .malformed(let part, let error): "\(part.rawValue) cannot be decoded: \(error)"
         case .overCredit: "the peer exceeded its flow-control credit"

@@ -51,12 +51,20 @@ struct Dialler {
         // While we have no link within our site, announce our addresses again.
         addressExchange.repeatIfAlone(links: links, membership: membership, now: now, &out)
         let ownSite: String = own.ticket.site
-        let linkedSites: Set<String> = Set(links.unordered.map(\.site))
+        // A carried link counts as none, so that the site returns to its own line.
+        let direct = links.unordered.lazy.filter { !$0.isCarried }
+        let linkedSites: Set<String> = Set(direct.map(\.site))
         let hasFewLinks: Bool = links.unordered.count(where: \.isSameSite) < tuning.siteLinksMin
-        let linked: Set<NodeID> = Set(links.unordered.map(\.node))
+        let linked: Set<NodeID> = Set(direct.map(\.node))
+        // Both ends keep the link that the lower node has dialled, so only that one moves a link.
+        var improvable: [NodeID: Int] = [:]
+        for link in direct where own.node < link.node && link.isSameSite {
+            improvable[link.node] = link.origin.cost
+        }
         // After `.skip`, an address stays due. After `.postpone`, it waits for a short delay.
         let due: [Address] = plan.takeDue(
-            now: now, linked: linked, bypassing: wan.bypassed, atMost: limits.dialsAtOnce
+            now: now, linked: linked, improving: improvable, bypassing: wan.bypassed,
+            atMost: limits.dialsAtOnce
         ) { node in
             if isRevoked(node) { return .never }
             let site: String? = membership.site(of: node)
@@ -73,9 +81,10 @@ struct Dialler {
         for address in due {
             // Normally a dial is dropped if it reaches a server to which we already have a link. A
             // candidate seed may replace a WAN link, however, as the old address may be retired.
-            let avoided: Set<NodeID> =
+            var avoided: Set<NodeID> =
                 seeds.candidates.contains(address)
                 ? linked.filter { membership.site(of: $0) == ownSite } : linked
+            if let node = plan.node(at: address), improvable[node] != nil { avoided.remove(node) }
             out.emit(.dial(address, avoiding: avoided))
         }
     }
@@ -137,10 +146,12 @@ struct Dialler {
 
     /// Records that a dial met an acceptable server, whether or not its link stays.
     mutating func reached(
-        _ peer: Certificate, at address: Address, links: LinkTable, membership: Membership,
+        _ peer: Certificate, from origin: LinkOrigin, links: LinkTable, membership: Membership,
         now: Instant, _ out: inout Output
     ) {
+        guard let address = origin.dialled else { return }
         plan.linked(address, to: peer.node, now: now)
+        plan.setCost(origin.cost, of: address)
         guard peer.ticket.isCentral else { return }
         confirmSeed(address, links: links, membership: membership, now: now, &out)
     }
@@ -214,7 +225,7 @@ struct Dialler {
     }
 
     mutating func receive(
-        beacon: BeaconHistory.Entry, of node: NodeID, link: LinkID?, ownPort: UInt16,
+        beacon: BeaconHistory.Entry, of node: NodeID, link: Link?, ownPort: UInt16,
         _ out: inout Output
     ) -> BeaconResult {
         // Anyone with the mesh's secret could otherwise make this server connect to other services.
@@ -222,11 +233,12 @@ struct Dialler {
             out.count(.beaconPortRefused)
             return .ignored
         }
-        guard let link else {
+        if link.map({ beacon.cost < $0.origin.cost }) ?? true {
             plan.receiveBeacon(node, beacon.incarnation, at: beacon.address, now: beacon.at)
-            return .scheduled
+            plan.setCost(beacon.cost, of: beacon.address)
         }
-        let isNew: Bool = beaconHistories[link, default: BeaconHistory()]
+        guard let link else { return .scheduled }
+        let isNew: Bool = beaconHistories[link.id, default: BeaconHistory()]
             .record(beacon, limit: limits.beaconAddresses)
         return isNew ? .moved : .ignored
     }

@@ -28,7 +28,7 @@ struct KeepAlive {
         liveness.isMetered = link.isMetered
         liveness.mayIdle =
             !link.isSameSite && link.peer.wireVersion >= LinkSpecification.idleVersion
-        liveness.isDialler = link.origin.dialled != nil
+        liveness.isDialler = link.origin.isOutgoing
         // Only the end that pays for traffic adapts the ping interval.
         if link.isMetered {
             liveness.natInterval =

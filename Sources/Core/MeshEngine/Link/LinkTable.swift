@@ -28,6 +28,11 @@ struct Link {
     var node: NodeID { peer.certificate.node }
     var site: String { peer.certificate.ticket.site }
     var isCentral: Bool { peer.certificate.ticket.isCentral }
+    var isCarried: Bool { origin.carrier != nil }
+    /// Whether a tunnel may cross this link.
+    var canCarry: Bool {
+        !isSameSite && !isCarried && peer.wireVersion >= LinkSpecification.tunnelsVersion
+    }
 }
 
 /// The established links, at most one for each peer, and the scopes that their ends may read.
@@ -94,11 +99,12 @@ struct LinkTable {
         }
         guard let old = link(to: peer.node) else { return .accepted }
         out.count(.linkDuplicate)
-        let (isOldOutgoing, isNewOutgoing) = (old.origin.dialled != nil, origin.dialled != nil)
+        let (isOldOutgoing, isNewOutgoing) = (old.origin.isOutgoing, origin.isOutgoing)
         // A peer that dials again has lost the first link, even if this end has not noticed.
         let isSameDirection: Bool = isOldOutgoing == isNewOutgoing
         let isDialledByLower: Bool = (own.node < old.node) == isNewOutgoing
-        guard isSameDirection || isDialledByLower else {
+        let changesPath: Bool = old.isCarried || origin.carrier != nil
+        guard isSameDirection || isDialledByLower || changesPath else {
             out.reject(id, peer: old.certificate, .duplicateLink)
             return .rejected
         }

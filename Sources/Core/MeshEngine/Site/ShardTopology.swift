@@ -116,7 +116,7 @@ struct ShardTopology {
             links: links, plan: plan, isDraining: isDraining, triesOtherCentres: triesOtherCentres,
             now: now)
         guard !reliesOnGateway, !servingOwnSite.isEmpty else { return policy }
-        let linked: [NodeID] = links.unordered.filter(\.isCentral).map(\.node)
+        let linked: [NodeID] = links.unordered.filter { $0.isCentral && !$0.isCarried }.map(\.node)
         if linked.isEmpty {
             // Avoid the central servers that have left the mesh. We still dial their bootstrap
             // addresses, because such an address may now be the only route to a remaining server.
@@ -153,6 +153,6 @@ struct ShardTopology {
     }
 
     private static func linkedShards(_ links: LinkTable) -> Set<String> {
-        Set(links.unordered.filter { $0.isCentral && !$0.isSameSite }.map(\.site))
+        Set(links.unordered.filter { $0.isCentral && !$0.isSameSite && !$0.isCarried }.map(\.site))
     }
 }

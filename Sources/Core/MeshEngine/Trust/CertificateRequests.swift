@@ -19,6 +19,8 @@ struct CertificateRequests {
     /// How many more certificates may be verified.
     private var quota = 0
 
+    var isWaiting: Bool { !expected.isEmpty }
+
     mutating func expect(_ node: NodeID, atMost count: Int) {
         guard expected.count < Self.expectedMax, expected.insert(node).inserted else { return }
         // Unused quota from earlier requests does not accumulate.

@@ -49,6 +49,8 @@ struct CredentialExchange {
         states[id]?.certificates.cancel(node)
     }
 
+    func awaitsCertificates(on id: LinkID) -> Bool { states[id]?.certificates.isWaiting ?? false }
+
     func hasReceivedCertificate(of node: NodeID, on id: LinkID) -> Bool {
         states[id]?.certificates.hasReceived(node) ?? false
     }

@@ -27,6 +27,18 @@ struct KeyEscrow {
 
     mutating func remove(_ id: LinkID) { usage[id] = nil }
 
+    mutating func handle(_ input: Input, links: LinkTable, now: Instant, _ out: inout Output) {
+        switch input {
+        case .encrypted(let cipher): setOwnKey(cipher, links: links, &out)
+        case .keyEscrowed(let id, let keyID):
+            if let keyID, links[id] != nil { out.send(.deposited(keyID), to: id) }
+        case .escrowedKeyFound(let id, let key):
+            if let link = links[id] { returnKey(key, for: link, now: now, &out) }
+        case .unlock(let node, let host): unlock(node, host: host, now: now)
+        default: break
+        }
+    }
+
     mutating func setOwnKey(_ cipher: StorageCipher, links: LinkTable, _ out: inout Output) {
         state.ownKey = cipher
         for link in links.sorted { sendOwnKey(with: link, own: links.own, &out) }

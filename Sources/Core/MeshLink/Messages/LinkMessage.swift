@@ -99,6 +99,8 @@ package enum LinkMessage: Hashable, Sendable {
     case referral([[UInt8]])
     /// Part of a call between central servers.
     case relay(RelayFrame)
+    /// Part of a link that one site carries to the centre for another.
+    case tunnel(RelayFrame)
     /// Requests part of the receiver's log again, with the superseded records that reveal retries.
     case backfill(LogName, ClosedRange<UInt64>)
     /// Asks the receiver to store a `RequestFence`, so that it never applies a refused request.
@@ -178,6 +180,7 @@ package enum LinkMessage: Hashable, Sendable {
         case probeReply = 116
         case barrierWanted = 118
         case barrierPassed = 120
+        case tunnel = 122
     }
 
     package var encoded: [UInt8] {
@@ -251,6 +254,7 @@ package enum LinkMessage: Hashable, Sendable {
         case .delivered(let logs): Self.put(&writer, .delivered) { $0.positions(logs) }
         case .referral(let list): Self.put(&writer, .referral) { $0.certificates(list) }
         case .relay(let frame): Self.put(&writer, .relay) { frame.encode(to: &$0) }
+        case .tunnel(let frame): Self.put(&writer, .tunnel) { frame.encode(to: &$0) }
         case .fence(let number, let bytes):
             Self.put(&writer, .fence) {
                 $0.u64(number)
@@ -338,6 +342,7 @@ package enum LinkMessage: Hashable, Sendable {
         case .referral: self = .referral(try reader.certificates(limit: Self.referralsMax))
         case .addresses: self = .addresses(try reader.bytes32(), try reader.addresses())
         case .relay: self = .relay(try RelayFrame(from: &reader))
+        case .tunnel: self = .tunnel(try RelayFrame(from: &reader))
         case .ack: self = .ack(try reader.take(reader.left))
         case .noKey: self = .noKey(try reader.keyRefusal())
         }

@@ -2,7 +2,8 @@
 
 internal import MeshCore
 
-/// One frame of a streaming remote call between two central servers. See `LinkProtocol`.
+/// One frame of a stream inside a link: a call between central servers, or a tunnel.
+/// See `LinkProtocol`.
 package struct RelayFrame: Hashable, Sendable {
     package static let dataBytesMax = 32 << 10
     /// How many `data` frames may be sent before a `credit` frame returns.

@@ -97,9 +97,11 @@ package struct Multiplexer {
         }
         guard let (trafficClass, message) = selected else { return nil }
         if message.count <= quantum, !fragmenter.hasStarted(trafficClass) {
+            queue.count(sent: message.count, of: trafficClass)
             return queue.removeFirst(of: trafficClass)
         }
         let fragment = fragmenter.next(of: message, in: trafficClass, quantum: quantum)
+        queue.count(sent: fragment.bytes.count, of: trafficClass)
         if fragment.isLast { queue.removeFirst(of: trafficClass) }
         return fragment.bytes
     }

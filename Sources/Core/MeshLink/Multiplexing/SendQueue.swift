@@ -8,6 +8,7 @@
 /// - 1: other records.
 /// - 2: `content` (downloads of published releases), and any scope whose next record carries a
 ///   chunk of a client's file.
+/// - 3: the links that this one carries.
 struct SendQueue {
     private struct Entry {
         let serial: Int
@@ -17,12 +18,16 @@ struct SendQueue {
 
     /// Rank 2 is overtaken at most this often in a row, so that a backlog cannot starve it.
     private static let overtakesMax: Int = 32
+    /// A carried link would time out if it starved, so it gets one byte for this many others.
+    private static let bytesPerCarriedByte: Int = 7
 
     private var queues: [TrafficClass: ArraySlice<Entry>] = [:]
     /// The bulk classes that have messages, by rank, least recently served first.
-    private var roundRobin: [[TrafficClass]] = [[], [], []]
+    private var roundRobin: [[TrafficClass]] = [[], [], [], []]
     private var serial = 0
     private var overtakes: Int = 0
+    /// By how many bytes other classes have exceeded their share while rank 3 was waiting.
+    private var bytesOverShare: Int = 0
     private(set) var byteCount = 0
 
     mutating func add(_ message: [UInt8], isChunk: Bool = false) {
@@ -44,7 +49,8 @@ struct SendQueue {
         let mustWait =
             TrafficClass.isBarrier(next.bytes)
             && queues.contains {
-                $0.key != .content && ($0.value.first ?? next).serial < next.serial
+                $0.key != .content && $0.key != .carried
+                    && ($0.value.first ?? next).serial < next.serial
             }
         return mustWait ? nil : removeFirst(of: .ordered)
     }
@@ -54,7 +60,7 @@ struct SendQueue {
         -> (kind: TrafficClass, message: [UInt8])?
     {
         let ranks: [Int] = overtakes >= Self.overtakesMax ? [0, 2, 1] : [0, 1, 2]
-        for rank in ranks {
+        for rank in bytesOverShare > 0 ? [3] + ranks : ranks + [3] {
             for (index, trafficClass) in roundRobin[rank].enumerated() {
                 guard let message = queues[trafficClass]?.first?.bytes,
                     isEligible(trafficClass, message)
@@ -63,11 +69,22 @@ struct SendQueue {
                 }
                 roundRobin[rank].remove(at: index)
                 roundRobin[rank].append(trafficClass)
-                overtakes = rank < 2 && !roundRobin[2].isEmpty ? overtakes + 1 : 0
+                if rank < 3 { overtakes = rank < 2 && !roundRobin[2].isEmpty ? overtakes + 1 : 0 }
                 return (trafficClass, message)
             }
         }
         return nil
+    }
+
+    /// Counts what was sent of the message that `selectNext` has picked, before it is removed.
+    mutating func count(sent count: Int, of trafficClass: TrafficClass) {
+        guard trafficClass == .carried else {
+            bytesOverShare += count
+            if roundRobin[3].isEmpty { bytesOverShare = min(bytesOverShare, 0) }
+            return
+        }
+        // What is sent on an otherwise idle link takes nobody's share.
+        if bytesOverShare > 0 { bytesOverShare -= count * Self.bytesPerCarriedByte }
     }
 
     /// The scopes whose next message may be sent on a full link if it is small: the built-in ones

@@ -10,6 +10,8 @@ enum TrafficClass: Hashable {
     case ordered
     case records(Scope)
     case content
+    /// The tunnels of carried links.
+    case carried
 
     init(of message: [UInt8]) {
         var reader = WireReader(message)
@@ -17,6 +19,7 @@ enum TrafficClass: Hashable {
         switch LinkMessage.Tag(rawValue: tag) {
         case .commits: self = (try? reader.scope()).map(Self.records) ?? .control
         case .syncTurn, .syncAnswer, .syncEnd: self = .ordered
+        case .tunnel: self = .carried
         case .ping: self = (try? reader.u64()) == LinkMessage.orderedPing ? .ordered : .control
         default: self = tag == CompressionFormat.contentTag ? .content : .control
         }
@@ -44,7 +47,7 @@ enum TrafficClass: Hashable {
     /// The priority of a bulk class, lowest first. Built-in scopes lead, because they carry the
     /// policies that are needed to validate other records.
     var rank: Int {
-        guard case .records(let scope) = self else { return 2 }
+        guard case .records(let scope) = self else { return self == .carried ? 3 : 2 }
         return scope.isBuiltIn ? 0 : 1
     }
 }

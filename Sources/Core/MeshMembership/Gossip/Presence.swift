@@ -48,7 +48,7 @@ package struct Presence: Hashable, Sendable {
     package enum WAN: UInt8, Sendable {
         /// It has tried to reach another site, and failed.
         case broken = 0
-        /// It has had no reason to try.
+        /// It has had no reason to try, or reaches the centre only through another site.
         case untried = 1
         /// It holds a link with another site.
         case linked = 2

@@ -42,6 +42,7 @@ package enum RemoteSettings {
         "log.format": .word(["text", "json"]),
         "log.level": .word(SettingFormat.logLevels),
         "log.parts": .levelsByPart,
+        "mesh.carry": .any(.boolean),
         "mesh.compression": .any(.boolean),
         "mesh.keepalive": .number(5...90, "seconds"),
         "mesh.listen": .linkListener,

@@ -13,7 +13,7 @@ package enum ReturnedLogs {
         "returned \(log.scope) \(log.author.generation)"
     }
 
-    /// This server's logs of which a message, or a lineage summary in it, knows more than the store.
+    /// This server's logs of which a message, or a summary in it, knows more than the store.
     static func logs(in message: CommitsMessage, at node: NodeID, before work: Workspace)
         -> [LogName]
     {

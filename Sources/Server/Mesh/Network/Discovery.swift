@@ -19,6 +19,7 @@ final class Discovery: Sendable {
 
     private let limiter = Mutex(DatagramLimiter(perSecond: 500))
     private let history = Mutex(DiscoveryLog())
+    private let costs: Mutex<InterfaceCosts> = Mutex(InterfaceCosts())
     private let identity: DataDirectory.Identity
     private let incarnation: Incarnation
     private let configuration: MeshConfiguration
@@ -42,6 +43,8 @@ final class Discovery: Sendable {
             listeningOn: configuration.listenHost, among: configuration.interfaces)
         engine.post(.listening(hosts: hosts))
     }
+
+    func cost(of interface: String?) -> Int { costs.withLock { $0[interface] } }
 
     /// - Returns: nil if discovery is off.
     func beacon(port: UInt16, counter: UInt64) -> [UInt8]? {
@@ -103,6 +106,8 @@ final class Discovery: Sendable {
     }
 
     private func refresh(_ beacons: BeaconPort, known: inout Set<String>) async {
+        let ranks = InterfaceCosts()
+        costs.withLock { $0 = ranks }
         await beacons.refresh()
         let current = Set(beacons.traffic.map { "\($0.name) \($0.address)" })
         history.withLock { log in
@@ -141,6 +146,7 @@ final class Discovery: Sendable {
                 reason: "its beacons arrive, but its address is outside this host's networks")
             throw .badSource
         }
-        engine.post(.beaconReceived(beacon.node, beacon.incarnation, address: address))
+        let cost: Int = cost(of: arrival.interface)
+        engine.post(.beaconReceived(beacon.node, beacon.incarnation, address: address, cost: cost))
     }
 }

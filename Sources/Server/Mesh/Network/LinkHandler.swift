@@ -92,7 +92,9 @@ final class LinkHandler: Sendable {
         engine.post(.dialFailed(address: address, DialFailure(cause, error.description)))
     }
 
-    private func established(_ connection: LinkConnection, with peer: LinkMachine.Peer) {
+    func established(
+        _ connection: LinkConnection, with peer: LinkMachine.Peer, through tunnel: TunnelEnd? = nil
+    ) {
         // Refuse links while another process may be acting as this node.
         guard store.availability.isExclusive else { return connection.close() }
         let (link, own) = (LinkID(connection.number), store.fleetConfig.certificate)
@@ -106,7 +108,7 @@ final class LinkHandler: Sendable {
                 shards.relay.linkUp(connection, peer.certificate)
             }
         }
-        let origin: LinkOrigin = origin(of: connection)
+        let origin: LinkOrigin = origin(of: connection, through: tunnel)
         logger.log(
             .linkUp, "Link up",
             metadata: [
@@ -117,16 +119,21 @@ final class LinkHandler: Sendable {
         engine.post(.linkUp(link, peer, origin))
     }
 
-    private func origin(of connection: LinkConnection) -> LinkOrigin {
+    private func origin(of connection: LinkConnection, through tunnel: TunnelEnd?) -> LinkOrigin {
+        let key = Bytes32(Sodium.random(32)) ?? .zero
+        if let tunnel {
+            return LinkOrigin(through: tunnel, datagramKey: key, isMetered: configuration.isMetered)
+        }
         let remote: String? = connection.remote.map { HostPort.text($0) }
         let interface: String? = connection.remote.flatMap(BeaconPort.interface)
         let isOnLAN: Bool? = interface.map { BeaconPort.isLAN($0, among: configuration.interfaces) }
-        return LinkOrigin(
+        var origin = LinkOrigin(
             remote: remote ?? connection.dialled?.description ?? "?:0", dialled: connection.dialled,
             isLocal: interface != nil, isOnDiscoveryLAN: isOnLAN ?? false,
             interface: interface, host: connection.remote.flatMap(HostPort.host),
-            datagramKey: Bytes32(Sodium.random(32)) ?? .zero, roundTrip: connection.roundTrip,
-            isMetered: configuration.isMetered)
+            datagramKey: key, roundTrip: connection.roundTrip, isMetered: configuration.isMetered)
+        origin.cost = discovery.cost(of: interface)
+        return origin
     }
 
     private func received(_ bytes: [UInt8], on connection: LinkConnection) {
@@ -159,7 +166,8 @@ final class LinkHandler: Sendable {
             let failure = DialFailure(error?.cause ?? .unreachable, reason)
             engine.post(.dialFailed(address: address, failure))
         } else {
-            handshakeFailed(with: connection, error: error, reason: reason)
+            handshakeFailed(
+                host: connection.remote.flatMap(HostPort.host), error: error, reason: reason)
         }
     }
 
@@ -181,13 +189,11 @@ final class LinkHandler: Sendable {
         }
     }
 
-    private func handshakeFailed(with connection: LinkConnection, error: LinkError?, reason: String)
-    {
+    func handshakeFailed(host: String?, error: LinkError?, reason: String) {
         counters.count(.handshakeFailed)
         // A close without an error is a port scan, or a peer that has gone. A peer that was given
         // a root document will dial again. Neither case is therefore recorded as a rejection.
         if let error, error != .selfConnect, !error.isRootUpdate {
-            let host: String? = connection.remote.flatMap(HostPort.host)
             discovery.rejected(host, code: error.cause.rawValue, reason: reason)
         }
         logger.log(

@@ -13,6 +13,7 @@ internal import Synchronization
 /// The open sockets of a running node: TCP for links, and UDP for probes and beacons.
 struct NodeNetwork: Sendable {
     let links: LinkHandler
+    let tunnels: TunnelPipes
     /// The port of both links and probes.
     let port: Int
     private let discovery: Discovery
@@ -31,6 +32,7 @@ struct NodeNetwork: Sendable {
     ) async throws {
         (self.linkPort, self.links, self.discovery) = (linkPort, links, discovery)
         (self.group, events) = (group, counters)
+        tunnels = TunnelPipes(port: linkPort, links: links, engine: engine)
         let (host, wanted) = (configuration.listenHost, configuration.listenPort)
         let limiter = Mutex(DatagramLimiter(perSecond: 2000))
         let receive: @Sendable ([UInt8], SocketAddress) -> Void = { datagram, source in

@@ -161,6 +161,7 @@ struct NodeRunner: Sendable {
         settings.seeds = addresses(ofSeeds: store.reader.identity.seeds)
         settings.configuredSeeds = addresses(ofSeeds: configuration.seeds)
         if configuration.isMetered { settings.tuning.meteredPingInterval = configuration.keepAlive }
+        settings.tuning.carriesOthers = configuration.carriesOtherSites ?? !configuration.isMetered
         if configuration.provesUplink {
             settings.tuning.ownUplinkUntil = parts.clock.now.advanced(by: SettingsTrial.timeout)
         }

@@ -29,6 +29,12 @@ struct ServerHost: NodeHost {
         network.dial(address, avoiding: avoided)
     }
 
+    func open(_ tunnel: TunnelEnd) { network.tunnels.open(tunnel) }
+
+    func deliver(_ event: TunnelEvent, to tunnel: TunnelID) {
+        network.tunnels.deliver(event, to: tunnel)
+    }
+
     func send(datagram: [UInt8], to address: Address) { network.send(datagram, to: address) }
 
     func sendBeacon(counter: UInt64) { network.sendBeacon(counter: counter) }

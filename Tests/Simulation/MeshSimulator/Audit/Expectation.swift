@@ -16,7 +16,7 @@ internal import MeshTrust
 package struct Expectation: Sendable, Equatable, CustomStringConvertible {
     /// The facts about the server itself.
     private enum Property: String {
-        case unsent, delivered, intact
+        case unsent, delivered, intact, carried, direct
         case currentSecret = "current-secret"
     }
 
@@ -57,6 +57,8 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
         switch fact {
         case .property(.unsent): holds = Self.unsentCount(engine, at: now) ?? 0 > 0
         case .property(.delivered): holds = Self.unsentCount(engine, at: now) == 0
+        case .property(.carried): holds = engine.peers.contains { $0.origin.carrier != nil }
+        case .property(.direct): holds = engine.peers.allSatisfy { $0.origin.carrier == nil }
         case .property(.intact): holds = try store.reader.lostRecordCount() == 0
         case .property(.currentSecret): holds = store.reader.identity.secrets.newest == secret
         case .stock(let value):

@@ -25,8 +25,22 @@ struct RandomFaults {
 
     func start() {
         varyBandwidth()
+        if scheduler.flip(0.4) { shareLANAndCutLine() }
         // The delay keeps a disk from being lost in the same instant as the first write.
         scheduler.schedule(after: .milliseconds(100), injectRepeatedly)
+    }
+
+    /// Makes one site depend on a carrier, for long enough that other faults meet its tunnel.
+    private func shareLANAndCutLine() {
+        let site: String = scheduler.pick(fleet.nodes).site
+        perform(.shareLAN)
+        guard site != "centre" else { return }
+        perform(.cutLine(site: site))
+        // The timeout of the dead link would take up most of a run.
+        for node in fleet.nodes where node.site == site {
+            network.closeLinks(of: node, reason: "reset")
+        }
+        schedule(.wan(site: site, isCut: false), after: scheduler.jittered(.seconds(35), by: 0.5))
     }
 
     /// Links between sites are slow for about a third of the time.

@@ -4,6 +4,8 @@
 struct NetworkConditions {
     /// Sites that are partitioned from all others in both directions.
     var partitionedSites: Set<String> = []
+    /// Sites that reach no central server, but still reach other sites.
+    var cutLines: Set<String> = []
     /// Sites whose packets reach no other site.
     var outboundBlocked: Set<String> = []
     /// Sites that receive no packets from other sites.
@@ -27,6 +29,11 @@ struct NetworkConditions {
         if unplugged.contains(from.index) || unplugged.contains(to.index) { return false }
         if !blocked.isEmpty, blocked.contains([from.index, to.index]) { return false }
         if from.site == to.site { return true }
+        if from.site == "centre" || to.site == "centre",
+            !cutLines.isDisjoint(with: [from.site, to.site])
+        {
+            return false
+        }
         return partitionedSites.isDisjoint(with: [from.site, to.site])
             && !outboundBlocked.contains(from.site)
             && !inboundBlocked.contains(to.site)

@@ -26,7 +26,10 @@ final class SimulatedNetwork {
         let dialled: Address?
         var machine: LinkMachine
         var multiplexer: Multiplexer?
+        /// Nil if the link is carried, as the engines then transport its bytes.
         var remote: Endpoint?
+        var tunnel: TunnelEnd?
+        var peer: NodeID?
         var isEstablished: Bool = false
         /// Whether the handshake has paused for a root document, which has a longer timeout.
         var awaitsRoot: Bool = false
@@ -47,6 +50,8 @@ final class SimulatedNetwork {
 
     /// After removing a fault here, call `deliverHeldSegments`.
     var conditions = NetworkConditions()
+    /// Whether all sites but the centre hear each other's beacons, as in an airport.
+    var sitesShareLAN: Bool = false
     var deliver: (Input, SimulatedNode) -> Void = { _, _ in }
     /// Passes on a later root document that a machine has received in a handshake.
     var deliverRoot: (RootDocument, SimulatedNode) -> Void = { _, _ in }
@@ -104,6 +109,7 @@ final class SimulatedNetwork {
 
     func reconnect(site: String) {
         conditions.partitionedSites.remove(site)
+        conditions.cutLines.remove(site)
         conditions.outboundBlocked.remove(site)
         conditions.inboundBlocked.remove(site)
         deliverHeldSegments()
@@ -127,7 +133,9 @@ final class SimulatedNetwork {
             epoch: secret.epoch, node: from.id, incarnation: store.reader.incarnation, port: 7374,
             counter: counter
         ).encoded(mesh: mesh, key: secret.beaconKey)
-        for to in fleet.nodes where to !== from && to.site == from.site {
+        for to in fleet.nodes where to !== from {
+            let isShared: Bool = sitesShareLAN && ![from.site, to.site].contains("centre")
+            guard to.site == from.site || isShared else { continue }
             carry(datagram, from: from, to: to) { bytes in
                 // A real server also drops a beacon that is truncated, or of an unknown epoch.
                 let beacon = try? Beacon(decoding: bytes, mesh: mesh) {
@@ -190,6 +198,21 @@ final class SimulatedNetwork {
         transmit(.bytes(near.machine.opening()), from: near)
     }
 
+    func open(_ tunnel: TunnelEnd, at node: SimulatedNode) {
+        let end: Endpoint = openEndpoint(at: node, dialling: nil, through: tunnel)
+        expectHandshake(at: end, within: .seconds(30))
+        if tunnel.id.isOutgoing { transmit(.bytes(end.machine.opening()), from: end) }
+    }
+
+    func receive(_ event: TunnelEvent, from tunnel: TunnelID, at node: SimulatedNode) {
+        guard let end = openEndpoints(of: node).first(where: { $0.tunnel?.id == tunnel }) else {
+            return
+        }
+        let segment: Segment =
+            if case .bytes(let bytes) = event { .bytes(bytes) } else { .close(reason: "closed") }
+        scheduler.schedule(after: .zero) { self.receive(segment, at: end) }
+    }
+
     private func expectHandshake(at end: Endpoint, within timeout: Duration) {
         scheduler.schedule(after: timeout) {
             if exchange(&end.awaitsRoot, with: false) {
@@ -200,17 +223,21 @@ final class SimulatedNetwork {
         }
     }
 
-    private func openEndpoint(at node: SimulatedNode, dialling address: Address?) -> Endpoint {
+    private func openEndpoint(
+        at node: SimulatedNode, dialling address: Address?, through tunnel: TunnelEnd? = nil
+    ) -> Endpoint {
         let own: DataDirectory.Identity = node.store?.reader.identity ?? node.identity
         let identity = LinkIdentity(
             certificate: own.certificate, key: own.linkKey, root: own.root, secrets: own.secrets,
             version: "0.1.0")
         let machine = LinkMachine(
-            identity: identity, isInitiator: address != nil, expecting: nil,
+            identity: identity, isInitiator: tunnel?.id.isOutgoing ?? (address != nil),
+            expecting: nil,
             ephemeral: AgreementKey(secret: SimulatedTrust.bytes(&scheduler.random)))
         let number: UInt64 = lastLinkNumbers[node.index, default: 0] + 1
         lastLinkNumbers[node.index] = number
         let end = Endpoint(node, id: LinkID(number), dialled: address, machine: machine)
+        end.tunnel = tunnel
         endpoints[node.index, default: [:]][number] = end
         return end
     }
@@ -246,7 +273,7 @@ final class SimulatedNetwork {
         endpoints[end.node.index]?[end.id.number] = nil
         transmit(.close(reason: reason), from: end)
         guard end.process == end.node.process else { return }
-        if let remainder = end.multiplexer?.blocksToRetain, let peer = end.remote?.node.id {
+        if let remainder = end.multiplexer?.blocksToRetain, let peer = end.peer {
             retained[end.node.index, default: RetainedBlocks()].keep(remainder, of: peer)
         }
         guard notifies else { return }
@@ -307,6 +334,15 @@ final class SimulatedNetwork {
     }
 
     private func transmit(_ segment: Segment, from end: Endpoint) {
+        if let tunnel = end.tunnel {
+            let event: TunnelEvent =
+                if case .bytes(let bytes) = segment { .bytes(bytes) } else { .closed }
+            return scheduler.schedule(after: .zero) {
+                if end.process == end.node.process {
+                    self.deliver(.tunnel(tunnel.id, event), end.node)
+                }
+            }
+        }
         guard let remote = end.remote else { return }
         var segment = segment
         if case .bytes(var bytes) = segment, !bytes.isEmpty, scheduler.flip(conditions.corruption) {
@@ -395,13 +431,20 @@ final class SimulatedNetwork {
         case .message(let bytes): deliver(.message(end.id, bytes), end.node)
         case .established(let peer):
             end.isEstablished = true
-            guard let remote = end.remote?.node else { return }
+            end.peer = peer.certificate.node
             end.multiplexer = end.machine.multiplexer(for: peer)
-            end.multiplexer?.resume(from: retained[end.node.index]?.take(of: remote.id) ?? [])
+            end.multiplexer?.resume(
+                from: retained[end.node.index]?.take(of: peer.certificate.node) ?? [])
+            let key: Bytes32 = SimulatedTrust.bytes(&scheduler.random)
+            if let tunnel = end.tunnel {
+                log.mark(.carried)
+                let origin = LinkOrigin(through: tunnel, datagramKey: key)
+                return deliver(.linkUp(end.id, peer, origin), end.node)
+            }
+            guard let remote = end.remote?.node else { return }
             let origin = LinkOrigin(
                 remote: "\(remote.host):\(20_000 + end.id.number)", dialled: end.dialled,
-                isLocal: remote.site == end.node.site, host: remote.host,
-                datagramKey: SimulatedTrust.bytes(&scheduler.random))
+                isLocal: remote.site == end.node.site, host: remote.host, datagramKey: key)
             deliver(.linkUp(end.id, peer, origin), end.node)
         case .transferringRoot: end.awaitsRoot = true
         case .newRoot(let root): deliverRoot(root, end.node)

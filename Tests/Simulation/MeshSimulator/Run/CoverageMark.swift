@@ -9,6 +9,8 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     /// A link was closed because its bytes were corrupted in transit.
     case bytesChanged = "bytes-changed"
     case gatewayMoved = "gateway-moved"
+    /// A site linked with the centre through another site.
+    case carried
     /// A member was declared unreachable, and came back.
     case memberBack = "member-back"
     /// A process died between a commit and its acknowledgement.

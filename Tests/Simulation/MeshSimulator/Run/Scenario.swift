@@ -36,6 +36,10 @@ package struct Scenario: Sendable {
         case copyBack(String)
         /// Partitions a site from all others, or heals the partition.
         case wan(site: String, isCut: Bool)
+        /// Cuts a site off from the centre alone, until its WAN heals.
+        case cutLine(site: String)
+        /// Lets all sites but the centre hear each other's beacons.
+        case shareLAN
         /// Drops only a site's outgoing packets, or only its incoming ones.
         case oneWay(site: String, isOutward: Bool)
         /// The process dies at once.
@@ -197,19 +201,28 @@ package struct Scenario: Sendable {
         return true
     }
 
+    private static func parsePathChange(_ verb: String, _ rest: [String]) -> Action? {
+        switch (verb, rest.count) {
+        case ("wan", 2):
+            guard rest[0] == "cut" || rest[0] == "heal" else { return nil }
+            return .wan(site: rest[1], isCut: rest[0] == "cut")
+        case ("line", 2) where rest[0] == "cut": return .cutLine(site: rest[1])
+        case ("lan", 1) where rest[0] == "shared": return .shareLAN
+        case ("oneway", 2):
+            guard rest[0] == "out" || rest[0] == "in" else { return nil }
+            return .oneWay(site: rest[1], isOutward: rest[0] == "out")
+        default: return nil
+        }
+    }
+
     private static func parseAction(_ words: [String]) -> Action? {
         let rest = Array(words.dropFirst())
         if let action = parseRequests(words[0], rest) ?? parseTrustChange(words[0], rest) {
             return action
         }
         if let action = parseScriptedRequest(words[0], rest) { return action }
+        if let action = parsePathChange(words[0], rest) { return action }
         switch (words[0], rest.count) {
-        case ("wan", 2):
-            guard rest[0] == "cut" || rest[0] == "heal" else { return nil }
-            return .wan(site: rest[1], isCut: rest[0] == "cut")
-        case ("oneway", 2):
-            guard rest[0] == "out" || rest[0] == "in" else { return nil }
-            return .oneWay(site: rest[1], isOutward: rest[0] == "out")
         case ("kill", 1): return .kill(rest[0])
         case ("stop", 1): return .stop(rest[0])
         case ("shutdown", 1): return .shutDown(rest[0])

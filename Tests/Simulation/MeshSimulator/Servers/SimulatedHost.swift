@@ -33,6 +33,12 @@ struct SimulatedHost: NodeHost {
         network.dial(address, avoiding: avoided, from: node)
     }
 
+    func open(_ tunnel: TunnelEnd) { network.open(tunnel, at: node) }
+
+    func deliver(_ event: TunnelEvent, to tunnel: TunnelID) {
+        network.receive(event, from: tunnel, at: node)
+    }
+
     func send(datagram: [UInt8], to address: Address) {
         log.trace(datagram.prefix(32))
         network.send(datagram: datagram, from: node, to: address)

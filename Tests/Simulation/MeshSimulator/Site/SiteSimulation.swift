@@ -223,7 +223,8 @@ package final class SiteSimulation {
             post(server, .certificatesFound(id, encodedCertificates[node].map { [$0] } ?? []))
         // These servers have no store, no keys to change and no clients.
         case .store, .setWriteTimer, .correctClock, .log, .saveMeshSecret, .saveApproval,
-            .handedOver, .saveKeyHolder, .saveFleetReceipt, .acknowledged, .transferRights,
+            .handedOver, .openTunnel, .tunnel, .saveKeyHolder, .saveFleetReceipt, .acknowledged,
+            .transferRights,
             .rightsSearchEnded, .rightsChanged, .storeFence, .fenceRoundEnded, .readyToStop,
             .changeCustody:
             break

@@ -76,7 +76,7 @@ struct AntiEntropy {
     }
 
     mutating func add(_ link: Link, now: Instant) {
-        let isInitiator: Bool = link.origin.dialled != nil
+        let isInitiator: Bool = link.origin.isOutgoing
         states[link.id] =
             isInitiator
             ? State(initiator: SyncInitiator(now: now)) : State(responder: SyncResponder())

@@ -43,6 +43,10 @@ enum NetworkGroup: SettingGroup {
             "mesh.metered", default: defaults.isMetered,
             help: "Minimise idle traffic to other sites (true or false)."
         ) { $0.mesh.isMetered = $1 },
+        .boolean(
+            "mesh.carry",
+            help: "Carry other sites' links to the centre (true or false). Default: unless metered."
+        ) { $0.mesh.carriesOtherSites = $1 },
         .number(
             "mesh.keepalive", default: Int(defaults.keepAlive.components.seconds),
             help: "The most seconds between pings with mesh.metered, {range}."
