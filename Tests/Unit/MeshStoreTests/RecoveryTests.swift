@@ -209,6 +209,23 @@ import Testing
         #expect(try replica.reader.liveCount(in: menu) == Self.keys.count + 30)
     }
 
+    /// The larger count fills several pages of the table `damage`.
+    @Test(arguments: [1, 900])
+    func `a second rebuild keeps the holes of the first`(count: Int) async throws {
+        let author = try mesh.store(identity)
+        let writes = try (0..<count).map { Write(.put, try RecordKey("b\($0)"), body: [7]) }
+        _ = try await author.writer.write(WriteRequest(scope: menu, writes: writes))
+        author.close()
+        try mesh.execute("DELETE FROM record WHERE key GLOB 'b*'", in: identity)
+        try mesh.recovering(identity).store.close()
+        var bytes = try Data(contentsOf: URL(filePath: mesh.path(identity)))
+        bytes[3 * 4096 + 100] ^= 1
+        let (storage, isRebuilt) = try open(bytes)
+        defer { storage.store.close() }
+        #expect(isRebuilt)
+        #expect(try storage.store.reader.lostRecordCount() == count)
+    }
+
     @Test(.enabled(if: runsSlowTests))
     func `heavy damage never yields a wrong value`() throws {
         var random = SeededGenerator(seed: 2)

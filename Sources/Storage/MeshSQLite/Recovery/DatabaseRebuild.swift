@@ -68,6 +68,7 @@ struct DatabaseRebuild {
         var expected = Expectation()
         if !rows.usedOlderPages { expected.liveCounts = try LiveCounts.allStored(db) }
         expected.hasLogHeads = try tables.restoreHeads() && !tables.logs().isEmpty
+        try rows.copyHoles(from: image)
         expected.ownHoles = try tables.holes(of: identity.certificate.node)
         try tables.supersedeStaleVersions()
         let corruptItems = try tables.markForRefetch(corruptRecords: rows.corruptRecords)

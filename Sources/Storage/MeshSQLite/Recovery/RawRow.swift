@@ -9,6 +9,8 @@ internal import MeshSQL
 struct RawRow {
     /// Larger than any row the store writes; bounds the work that a corrupt length can cause.
     private static let maxPayload = 8 << 20
+    /// The `columnTypes` of `sqlite_schema`, whose rowid is not among its columns.
+    static let schemaTypes: String = "tttit"
     private static let maxColumns = 32
     private static let usableSize = PageChecksum.offset
     private static let recordNames: String = """
@@ -21,6 +23,7 @@ struct RawRow {
         "iiiibbbbi": "scope author first last header signature proof parity checksum",
         "iiibbbi": "scope author frontier header signature head checksum",
         "bbb": "node hash bytes", "bb": "hash bytes",
+        schemaTypes: "type name table root_page sql",
         "rti": "id name checksum", "rbii": "id node generation checksum",
     ].mapValues { (list: String) in ColumnNames(list.split(separator: " ").map { String($0) }) }
 
@@ -49,6 +52,28 @@ struct RawRow {
             let row = try RawRow(
                 page, at: offset + childPointer, hasRowID: kind == .tableLeaf, image: image)
             if let row { try visit(row) }
+        }
+    }
+
+    /// Visits the rows of one table without rowids, as far as intact pages lead from its root.
+    static func scan(tree root: Int, in image: DatabaseImage, visit: (RawRow) throws -> Void) throws
+    {
+        var unvisited: Set<Int> = Set(image.pageNumbers)
+        var pending: [Int] = [root]
+        while let number = pending.popLast() {
+            guard unvisited.remove(number) != nil else { continue }
+            let page: DatabaseImage.Page = try image.correctedPage(number)
+            guard page.isIntact else { continue }
+            try scan(page, in: image, visit: visit)
+            guard page.bytes[0] == PageKind.indexInterior.rawValue else { continue }
+            // The last child's number is at byte 8, and every cell begins with that of another.
+            let cells: [Int] = (0..<min(page.bytes.bigEndian(at: 3, width: 2), usableSize / 6)).map
+            {
+                page.bytes.bigEndian(at: 12 + 2 * $0, width: 2)
+            }
+            pending += ([8] + cells).filter { $0 + 4 <= usableSize }.map {
+                page.bytes.bigEndian(at: $0)
+            }
         }
     }
 
@@ -90,7 +115,7 @@ struct RawRow {
             next = overflow.bytes.bigEndian(at: 0)
         }
         guard decode(payload) else { return nil }
-        if hasRowID {
+        if hasRowID, columnTypes != Self.schemaTypes {
             guard columnTypes.first == "n" else { return nil }
             values[0] = .int(Int64(rowID))
             columnTypes = "r" + columnTypes.dropFirst()

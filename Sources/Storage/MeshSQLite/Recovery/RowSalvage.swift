@@ -20,6 +20,8 @@ struct RowSalvage {
     private(set) var corruptRecords: [LogKey: Set<UInt64>] = [:]
     /// True if the write-ahead log was corrupt and older versions of its pages were copied too.
     private(set) var usedOlderPages = false
+    /// Only their B-tree tells the rows of the table `damage` from those of others.
+    private var damageRoot: Int?
 
     init(from image: DatabaseImage, into db: Database, root: RootDocument, cipher: RowCipher) throws
     {
@@ -36,6 +38,21 @@ struct RowSalvage {
             try copyRows(in: page, of: image)
         }
         for number in corrupt { try copyRows(in: image.correctedPage(number), of: image) }
+    }
+
+    /// Copies the holes that earlier corruption has left, which no commit lists any more. Call this
+    /// once the logs have their heads.
+    func copyHoles(from image: DatabaseImage) throws {
+        guard let damageRoot else { return }
+        try RawRow.scan(tree: damageRoot, in: image) { row in
+            guard row.columnTypes == "iii" else { return }
+            try db.run(
+                """
+                INSERT OR IGNORE INTO damage SELECT ?1, ?2, ?3 FROM log
+                WHERE scope = ?1 AND author = ?2 AND frontier >= ?3 AND NOT EXISTS (
+                SELECT 1 FROM record WHERE scope = ?1 AND author = ?2 AND sequence = ?3)
+                """, list: row.values)
+        }
     }
 
     private mutating func copyRows(in page: DatabaseImage.Page, of image: DatabaseImage) throws {
@@ -61,6 +78,8 @@ struct RowSalvage {
             if let author, SQLiteCaches.checksum(row.int("id"), author) == row.bits("checksum") {
                 try insert(row.values, into: "author")
             }
+        case RawRow.schemaTypes where row.isIntact && row.bytes("name") == Array("damage".utf8):
+            damageRoot = Int(row.int("root_page"))
         case "tb": try insert(row.values, into: "meta")  // `Meta` verifies each value as it reads.
         default:
             if row.isIntact, let table = Self.tablesVerifiedByPage[row.columnTypes] {
