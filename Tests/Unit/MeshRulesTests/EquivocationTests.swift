@@ -308,6 +308,9 @@ private let namespaces: [String: NamespacePolicy] = ["prices": .prices]
                 let outcome = try await store.receive(writers[index].run([cycleCommits[index]]))
                 #expect(outcome.hasAdvanced)
             }
+            // A feed consumer that fails over to this store must be sent the key again.
+            let list = try store.reader.read { try $0.metadata(RestoredRecords.name(of: prices)) }
+            #expect(RestoredRecords(decoding: list).entries.isEmpty == (count == 2))
             stores.append(store)
         }
         // Sync neighbours in a ring. Three laps leave ample time for every store to hear from all.

@@ -71,6 +71,15 @@ extension Workspace {
         if version.merge != .log { restoredDots[scope, default: []].insert(version.dot) }
     }
 
+    /// Notes a live record that a server with the same frontiers may have yet to restore.
+    mutating func markIfOrderMatters(
+        _ winner: RecordVersion, superseding loser: RecordVersion, in scope: Scope
+    ) {
+        let isTransitive: Bool = winner.mergeInput.coversContext(
+            of: loser.mergeInput, generations: generations(in: scope))
+        if !isTransitive { markRestored(winner, in: scope) }
+    }
+
     /// What `saveRestored` reads; nil if there is nothing to save.
     var readsForRestored: ReadSet? {
         if restoredDots.isEmpty { return nil }

@@ -110,6 +110,9 @@ struct CommitMerger {
             if mayBeConcurrent(arriving: version.dot, with: winner, in: scope) {
                 queueRewrite(version, of: scope, in: &work, followUps: &followUps)
             }
+            for successor in live where successor.dot == winner {
+                work.markIfOrderMatters(successor, superseding: version, in: scope)
+            }
             let bucket = UndoBucket(scope, of: version, by: winner)
             work.insert(version, in: scope, bytes: bytes, superseded: (winner, bucket))
             if isBehindFrontier {
@@ -123,6 +126,7 @@ struct CommitMerger {
                     queueRewrite(old, of: scope, in: &work, followUps: &followUps)
                 }
                 work.supersede(old, in: scope, by: version.dot)
+                work.markIfOrderMatters(version, superseding: old, in: scope)
                 // A peer has overwritten our record. If our log has forked, the peer may have seen
                 // a different record with the same sequence number.
                 if old.dot.author.node == node, version.dot.author.node != node {
