@@ -199,9 +199,12 @@ extension PeerView {
             writer.array("groups", groups) { $0.string($1) }
             if let health { writer.nested("health") { health.write(to: &$0) } }
             writer.member("id", id)
+            writer.member("last_round", lastRound)
             writer.member("last_sync_seconds", lastSyncSeconds)
             writer.member("node", node)
             writer.member("path", path)
+            writer.member("repaired", repaired)
+            writer.member("repaired_seconds", repairedSeconds)
             writer.member("report_seconds", reportSeconds)
             writer.member("role", role)
             writer.member("rtt_seconds", rttSeconds)

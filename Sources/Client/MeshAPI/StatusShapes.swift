@@ -39,6 +39,12 @@ public struct PeerView: Codable, Sendable {
     public var content: String?
     /// Seconds since the two nodes were last verified to be in sync.
     public var lastSyncSeconds: Double?
+    /// The result of the link's last anti-entropy round: `in_sync`, `differs` or `unknown`.
+    public var lastRound: String?
+    /// How many records the last repair by anti-entropy moved, in both directions.
+    public var repaired: UInt64?
+    /// The age of that repair.
+    public var repairedSeconds: Double?
     /// How far its clock is ahead of this host's, accurate to one round trip.
     public var clockOffsetSeconds: Double?
     /// Its program's version.

@@ -130,6 +130,12 @@ public struct NodeClient: Sendable {
         _ = try await connection.perform(APICall(method: "POST", path: "/v1/sync"))
     }
 
+    /// Starts a round with every peer, and waits up to 60 seconds for the results.
+    public func sync(waitSeconds: Int) async throws -> SyncView {
+        let call = APICall(method: "POST", path: "/v1/sync?wait=\(waitSeconds)s")
+        return try Self.decode(try await connection.perform(call))
+    }
+
     /// The namespaces known to the node.
     public func namespaces() async throws -> NamespacesView { try await get("/v1/namespaces") }
 

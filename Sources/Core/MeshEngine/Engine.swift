@@ -318,7 +318,7 @@ package struct Engine {
             request, outcome: outcome, from: id, links: links, isLargeSite: membership.isLargeSite,
             credentials: &credentials, now: now, &out)
         guard isFinished else { return }
-        if outcome.isForged { links.punish(id, for: .forgery(.records), now: now, &out) }
+        if let fault = outcome.forgery(in: message) { links.punish(id, for: fault, now: now, &out) }
         if let link { performSync(replicator.finishRound(id, &out), on: link, now) }
     }
 
@@ -643,6 +643,7 @@ extension Engine {
     package var addresses: [DialPlan.Target] { topology.plan.known }
     /// What anti-entropy has shown of every node that was ever linked.
     package var syncStates: [NodeID: PeerSyncState] { replicator.progress.all }
+    package var syncHistories: [NodeID: SyncHistory] { replicator.recorder.histories }
     package var inclusions: Inclusions { replicator.inclusions }
     /// The sites that reach the centre through this server.
     package var carriedSites: [String] { topology.tunnels.carriedSites }

@@ -84,12 +84,20 @@ package enum EngineEvent: String, CaseIterable, Sendable {
     case rumoursMalformed = "rumours_malformed"
     case streamNotGranted = "stream_not_granted"
     case streamOverLimit = "stream_over_limit"
+    case syncDigestBytes = "sync_digest_bytes"
+    /// Anti-entropy proved both ends in sync.
+    case syncEqual = "sync_equal"
     case syncFailed = "sync_failed"
     /// Anti-entropy rounds ended without bringing both ends in sync.
     case syncFruitless = "sync_fruitless"
     /// An anti-entropy message belonged to no round in progress.
     case syncLate = "sync_late"
+    case syncRecordBytes = "sync_record_bytes"
+    case syncRecordsReceived = "sync_records_received"
+    case syncRecordsSent = "sync_records_sent"
     case syncRefused = "sync_refused"
+    /// A run of rounds moved commits.
+    case syncRepaired = "sync_repaired"
     case syncUnanswered = "sync_unanswered"
     case ticketUsedTwice = "ticket_used_twice"
     /// A tunnel was closed because it exceeded its window or its queue.

@@ -301,6 +301,8 @@ package enum Notice: Sendable, CustomStringConvertible {
     case linkEnded(with: Certificate, CloseReason)
     /// An author has signed two commits with the same sequence number.
     case fork
+    case repaired(with: Certificate, SyncReport)
+    case forgery(from: Certificate, CloseReason.Forgery, cause: String)
     /// A member has changed state. The name is nil if its certificate is unknown.
     case member(NodeID, name: String?, Member.State)
     /// This server was revoked, for a reason that the operator gave.
@@ -320,6 +322,9 @@ package enum Notice: Sendable, CustomStringConvertible {
         switch self {
         case .linkEnded(let peer, let reason):
             "The link to \(peer.ticket.site)/\(peer.ticket.node) closed: \(reason)"
+        case .repaired(let peer, let report):
+            "Anti-entropy with \(peer.ticket.site)/\(peer.ticket.node): \(report)"
+        case .forgery(_, _, let cause): cause
         case .fork:
             "Detected a fork: a server signed two commits with the same sequence number, so a copy of it is or was running"
         case .member(let node, let name, let state):

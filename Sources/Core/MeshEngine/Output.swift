@@ -44,11 +44,26 @@ enum PeerFault: Error, Equatable {
     /// The message breaks the protocol. The event is counted, and the link closes at once.
     case violation(CloseReason, EngineEvent)
     /// A signature does not verify. The link closes if that happens repeatedly.
-    case forgery(CloseReason.Forgery)
+    case forgery(CloseReason.Forgery, cause: String? = nil)
 
     static func malformed(_ error: WireError) -> PeerFault {
         .violation(.malformed(.message, error), .messageMalformed)
     }
+}
+
+extension CloseReason.Forgery {
+    var cause: String {
+        switch self {
+        case .records: "a commit has a wrong signature"
+        case .certificates: "a certificate was not accepted under this server's root keys"
+        case .revocations: "a revocation does not verify under this server's root keys"
+        case .holdings: "an acknowledgement has a wrong signature"
+        case .reports: "a health report has a wrong signature"
+        }
+    }
+
+    /// Whether a sound peer can cause it, because a key rotation has reached only one end.
+    package var dependsOnRootKeys: Bool { self == .certificates || self == .revocations }
 }
 
 extension LinkMessage {

@@ -82,6 +82,7 @@ package struct HealthFacts: Sendable {
     /// The connectors, by the site whose health they belong to.
     package var connectors: [String: [ConnectorFacts]] = [:]
     package var clients: ClientFacts = ClientFacts()
+    package var rejections: RejectionTable = RejectionTable()
     package var openIncidentsBySite: [String: [HealthIssue]] = [:]
     package var peers: [ServerFacts] = []
     package var centre = CentreReach.unknown

@@ -55,6 +55,7 @@ extension HealthIssue {
         case replaced = "replaced"
         case copied = "copied"
         case forked = "forked"
+        case dataRejected = "data_rejected"
         case approvalPending = "approval_pending"
         case keyNotEscrowed = "key_not_escrowed"
         case ticketReused = "ticket_reused"
@@ -93,7 +94,7 @@ extension HealthIssue.Code {
     /// The metrics report these besides those that have a health code.
     package static let furtherMetrics: [Self] = [
         .urlFailing, .requestsRefused, .requestsSlow, .restarting, .tokenExpiring, .settingsInvalid,
-        .settingsNotApplied, .contentBehind, .contentFailed, .revoked,
+        .settingsNotApplied, .contentBehind, .contentFailed, .revoked, .dataRejected,
     ]
 
     var kind: Kind {

@@ -38,7 +38,7 @@ struct LocalRules: Sendable {
             channels.compactMap { $0.issue(of: name) },
             availabilityIssues,
             issuesIfReported(.expiryFailed, .fileMissing, .certificateExpiring, .diskLow),
-            standbyIssues, backupIssues,
+            standbyIssues, backupIssues, facts.rejections.issues(of: name, at: facts.now),
             // A failed disk explains whatever clients experience.
             canWrite ? facts.clients.issues(of: name, at: facts.now) : [],
         ]

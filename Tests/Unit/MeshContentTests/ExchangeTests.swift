@@ -93,6 +93,7 @@ final class ContentWorld {
     var servers: [Server] = []
     var now = Instant(nanoseconds: 0)
     var closedLinks = 0
+    var rejections: [String] = []
     /// The total size of the messages sent between sites.
     var wanBytes = 0
     /// Replaces a message on its delivery, or drops it by returning nil.
@@ -176,6 +177,7 @@ final class ContentWorld {
                         (link, other, servers[server].sendsCorruptData ? corrupt(message) : message)
                     )
                 case .unwritable: break
+                case .rejected(_, let cause): rejections.append(cause)
                 case .compute(let delta):
                     if isComputationHung { continue }
                     let outcome: Delta.Outcome = delta.compute(from: servers[server].store)
@@ -359,6 +361,8 @@ final class ContentWorld {
         world.link(0, 2)
         world.download(2, manifest)
         world.run()
+        #expect(world.rejections.count >= 3)
+        #expect(world.rejections.allSatisfy { $0.hasSuffix("does not match its hash") })
         #expect(world.servers[2].complete.isEmpty)
         world.link(1, 2)
         world.run()

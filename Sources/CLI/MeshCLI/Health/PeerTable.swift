@@ -46,6 +46,11 @@ struct PeerTable {
             ("CLOCK", { Console.offset($0.clockOffsetSeconds) }),
             ("DISK-FREE", { $0.diskFreeBytes.map { Console.size($0) } ?? "-" }),
             ("LAST-REPORT", { Console.age($0.reportSeconds) }), ("ID", { $0.id }),
+            ("LAST-ROUND", { $0.lastRound ?? "-" }),
+            (
+                "REPAIRED",
+                { $0.repaired == nil ? "-" : Console.behind($0.repaired, $0.repairedSeconds) }
+            ),
         ]
         return output.output == .wide ? columns + wide : columns
     }

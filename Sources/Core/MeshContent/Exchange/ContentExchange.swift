@@ -20,10 +20,20 @@ package struct ContentExchange: Sendable {
         case complete(Digest)
         /// A chunk of a release could not be stored.
         case unwritable(Digest)
+        /// A peer has sent data that does not match its hash.
+        case rejected(from: Certificate, cause: String)
         /// The peer broke the protocol, for the given reason.
         case close(UInt64, String)
         /// The host calls `Delta.compute` in the background, and then `computed`.
         case compute(Delta)
+    }
+
+    package enum StoreResult: Equatable, Sendable {
+        case stored
+        case corrupt(cause: String)
+        case unwritable
+        /// No transfer in progress has such a chunk.
+        case unexpected
     }
 
     struct Peer {
@@ -193,19 +203,19 @@ package struct ContentExchange: Sendable {
         sendRequests(now)
     }
 
-    /// Stores a chunk from a publisher or a file. Returns false if it is wrong or unwritable.
+    /// Stores a chunk from a publisher or a file.
     package mutating func insert(
         _ manifest: Digest, _ index: Int, bytes: [UInt8], store: inout some ContentStore
-    ) -> Bool {
-        if seeder.isComplete(manifest) { return true }
+    ) -> StoreResult {
+        if seeder.isComplete(manifest) { return .stored }
         guard inProgress[manifest]?.layout?.chunks.indices.contains(index) == true else {
-            return false
+            return .unexpected
         }
-        if inProgress[manifest]?.missing.contains(index) == false { return true }
+        if inProgress[manifest]?.missing.contains(index) == false { return .stored }
         let result = storeChunks(bytes, as: [index], of: manifest, store: &store)
-        guard result == .stored else { return false }
+        guard result == .stored else { return result }
         if inProgress[manifest]?.isComplete == true { effects.append(.complete(manifest)) }
-        return true
+        return .stored
     }
 
     // MARK: Sending
@@ -306,7 +316,7 @@ package struct ContentExchange: Sendable {
             return receiveManifest(.bytes(target), at: offset, of: manifest, from: link, now: now)
         }
         let result = storeChunks(target, as: delta.chunks, of: manifest, store: &store)
-        if result == .corrupt { counters.add(.deltaWrong) }
+        if case .corrupt = result { counters.add(.deltaWrong) }
         report(result, of: manifest)
     }
 
@@ -338,7 +348,7 @@ package struct ContentExchange: Sendable {
         } else {
             counters.add(.manifestWrong)
             download.manifestBytes = []
-            peers[link]?.inventory.recordCorruption(of: manifest)
+            reject("the manifest \(manifest) does not match its hash", of: manifest, from: link)
         }
     }
 
@@ -354,9 +364,9 @@ package struct ContentExchange: Sendable {
             return requeue(request)
         }
         let result = storeChunks(bytes, as: indices, of: manifest, store: &store)
-        if result == .corrupt {
+        if case .corrupt(let cause) = result {
             counters.add(.chunkWrong)
-            peers[link]?.inventory.recordCorruption(of: manifest)
+            reject(cause, of: manifest, from: link)
         }
         if result != .stored { requeue(request) }
         report(result, of: manifest)
@@ -372,20 +382,29 @@ package struct ContentExchange: Sendable {
         }
     }
 
-    private enum StoreResult { case stored, corrupt, unwritable }
+    private mutating func reject(_ cause: String, of manifest: Digest, from link: UInt64) {
+        peers[link]?.inventory.recordCorruption(of: manifest)
+        if let peer = peers[link] {
+            effects.append(.rejected(from: peer.certificate, cause: cause))
+        }
+    }
 
     /// Verifies and stores concatenated chunks, up to the first failure.
     private mutating func storeChunks(
         _ bytes: [UInt8], as indices: [Int], of manifest: Digest, store: inout some ContentStore
     ) -> StoreResult {
-        guard let chunks = inProgress[manifest]?.layout?.chunks,
-            bytes.count == indices.reduce(0, { $0 + Int(chunks[$1].byteCount) })
-        else { return .corrupt }
+        guard let layout = inProgress[manifest]?.layout else { return .unexpected }
+        let chunks = layout.chunks
+        guard bytes.count == indices.reduce(0, { $0 + Int(chunks[$1].byteCount) }) else {
+            return .corrupt(cause: "chunks of \(layout.manifest.channel) have the wrong length")
+        }
         var rest: ArraySlice<UInt8> = bytes[...]
         for index in indices {
             let chunk = Array(rest.prefix(Int(chunks[index].byteCount)))
             rest = rest.dropFirst(chunk.count)
-            guard Manifest.id(of: chunk) == chunks[index].id else { return .corrupt }
+            guard Manifest.id(of: chunk) == chunks[index].id else {
+                return .corrupt(cause: "\(layout.describe(chunk: index)) does not match its hash")
+            }
             // A patch may include stored chunks, whose files can be hard links into other releases.
             if inProgress[manifest]?.missing.contains(index) == false { continue }
             guard store.write(manifest, index, bytes: chunk) else { return .unwritable }

@@ -112,3 +112,12 @@ package final class Layout: Sendable {
         indices.reduce(0) { $0 + Int(chunks[$1].byteCount) }
     }
 }
+
+extension Layout {
+    /// Names a chunk for an operator, by the first file that contains it.
+    package func describe(chunk index: Int) -> String {
+        guard let position = positions[index].first else { return "chunk \(index)" }
+        let path: String = manifest.files[position.file].path
+        return "the chunk at byte \(position.offset) of \(manifest.channel)/\(path)"
+    }
+}

@@ -161,7 +161,8 @@ struct LinkTable {
         case .violation(let reason, let event):
             out.count(event)
             out.close(link, reason)
-        case .forgery(let kind):
+        case .forgery(let kind, let cause):
+            out.emit(.log(.forgery(from: link.certificate, kind, cause: cause ?? kind.cause), id))
             let count: Int = strikes[id, default: Strikes()].add(now: now)
             if count >= limits.strikes { out.close(link, .repeatedForgery(kind)) }
         }

@@ -23,10 +23,13 @@ package struct PeerStatus: Sendable {
     /// The user records sent to the peer since this server last heard from the peer.
     package let recordsSinceHeard: UInt64
     package let recordsInFlight: UInt64
+    /// The result of the last round, which is unknown until that round has finished.
+    package let verdict: SyncHistory.Verdict
 }
 
 extension PeerStatus {
     init(_ link: Link, liveness: Liveness?, replicator: Replicator) {
+        let finding = replicator.recorder.histories[link.node]?.finding ?? .unknown
         self.init(
             certificate: link.certificate, version: link.peer.version,
             wireVersion: link.peer.wireVersion, origin: link.origin, since: link.since,
@@ -34,6 +37,8 @@ extension PeerStatus {
             syncState: replicator.progress[link.node] ?? PeerSyncState(link.peer),
             resumedAt: liveness?.resumedAt, transferRate: replicator.sender.transferRate(link.id),
             recordsSinceHeard: liveness?.recordsSinceHeard ?? 0,
-            recordsInFlight: replicator.sender.recordsInFlight(link.id))
+            recordsInFlight: replicator.sender.recordsInFlight(link.id),
+            verdict: finding == .inSync || replicator.isIdleAfterRound(link.id) ? finding : .unknown
+        )
     }
 }

@@ -26,6 +26,7 @@ struct Replicator {
     private(set) var sender: CommitSender
     private(set) var receiver: CommitReceiver
     private(set) var progress: PeerProgress = PeerProgress()
+    private(set) var recorder: SyncRecorder
     /// Finds out in which scopes this server has caught up with its peers.
     var inclusions: Inclusions = Inclusions()
     private var purgeBarriers: PurgeBarriers = PurgeBarriers()
@@ -35,6 +36,7 @@ struct Replicator {
     init(limits: EngineLimits, tuning: EngineTuning) {
         broadcast = Broadcast(limits: limits, tuning: tuning)
         antiEntropy = AntiEntropy(limits: limits, tuning: tuning)
+        recorder = SyncRecorder(roundsMax: tuning.roundsMax)
         sender = CommitSender(limits: limits)
         receiver = CommitReceiver(limits: limits, tuning: tuning)
         storeBackOff = StoreBackOff(limit: limits.logsPaused)
@@ -56,6 +58,7 @@ struct Replicator {
         receiver.add(link.id)
         losingCommits.add(link.id)
         progress.linkUp(link.peer)
+        recorder.linkChanged(link, &out)
         inclusions.add(link, now: now)
         divideWindow(among: links, newLink: link.id, &out)
     }
@@ -64,6 +67,7 @@ struct Replicator {
         _ link: Link, keepAlive: KeepAlive, links: LinkTable, now: Instant, _ out: inout Output
     ) {
         losingCommits.linkDown(link)
+        recorder.linkChanged(link, &out)
         let lost: UInt64 = keepAlive.recordsLost(on: link.id, now: now)
         progress.linkDown(
             link.node, unconfirmed: max(lost, sender.recordsInFlight(link.id)), now: now)
@@ -119,8 +123,14 @@ struct Replicator {
             let condition = CopyCondition(isFilled: isFilled, hasHoles: hasHoles)
             inclusions.receive(passed: number, of: scope, condition, on: link, now: now)
         case .syncPlease: antiEntropy.requestRound(id)
-        case .syncTurn(let bytes): return try antiEntropy.receive(request: bytes, on: link, &out)
-        case .syncAnswer(let bytes): try antiEntropy.receive(answer: bytes, on: id, now: now, &out)
+        case .syncTurn(let bytes):
+            let action = try antiEntropy.receive(request: bytes, on: link, &out)
+            // `beginRound` counts a message that opens a round.
+            if action == nil { recorder.count(digestBytes: bytes.count, on: link) }
+            return action
+        case .syncAnswer(let bytes):
+            recorder.count(digestBytes: bytes.count, on: link)
+            try antiEntropy.receive(answer: bytes, on: id, now: now, &out)
         case .syncEnd:
             guard try antiEntropy.receiveEnd(on: id, &out) else { break }
             progress.endRound(with: link.node)
@@ -223,6 +233,9 @@ struct Replicator {
         isLargeSite: Bool, credentials: inout CredentialExchange, now: Instant, _ out: inout Output
     ) -> Bool {
         let message: CommitsMessage = request.message
+        if outcome.madeProgress, !antiEntropy.hasFinishedRound(id), let link = links[id] {
+            recorder.stored(request, records: outcome.stored, from: link)
+        }
         // Other commits may wait for records of this author that will never arrive. Signed headers,
         // or a summary that replaces the author's old logs, let them proceed.
         if let end = outcome.signedThrough {
@@ -294,6 +307,7 @@ struct Replicator {
     ) {
         let skipped: Set<LogName> = receiver.pausedLogs.paused(now: now).union(storeBackOff.logs)
         progress.beginRound(with: link.node)
+        recorder.beginRound(on: link, answering: opening, now: now, &out)
         antiEntropy.begin(
             on: link, answering: opening, skipping: skipped,
             awaiting: inclusions.beginRound(on: link, now: now), links: links, now: now, &out)
@@ -320,6 +334,7 @@ struct Replicator {
         _ result: SyncStepResult, of session: SyncSession, on link: Link, isInSync: Bool,
         _ out: inout Output
     ) -> AntiEntropy.Action? {
+        recorder.compared(result, isInSync: isInSync, on: link, &out)
         if let outcome = result.findings(in: session) {
             for (log, range) in outcome.backfills.sorted(by: { $0.key < $1.key })
             where log.author.node == link.node { out.send(.backfill(log, range), to: link.id) }
@@ -417,7 +432,9 @@ struct Replicator {
         }
         for message in messages {
             if isDeferred, message.advancesLog { antiEntropy.pushed(message, on: link.id) }
-            sender.send(message, encoded: message.encoded, to: link.id, &out)
+            let encoded: [UInt8] = message.encoded
+            sender.send(message, encoded: encoded, to: link.id, &out)
+            recorder.sent(message, bytes: encoded.count, on: link)
             progress.sent(message, to: link.node)
         }
         sendMore(link, &out)
@@ -489,8 +506,15 @@ struct Replicator {
 
 extension IngestOutcome {
     var madeProgress: Bool { stored > 0 || hasAdvanced }
-    var isForged: Bool { refusal == .badSignature || refusal == .malformed }
     var isStoreFailure: Bool { refusal == .unavailable }
+
+    func forgery(in message: CommitsMessage) -> PeerFault? {
+        guard refusal == .badSignature || refusal == .malformed else { return nil }
+        let fault: String =
+            refusal == .malformed ? "is malformed" : "has a wrong signature or Merkle proof"
+        let author: Substring = message.author.node.description.prefix(8)
+        return .forgery(.records, cause: "a commit of \(author) in \(message.scope) \(fault)")
+    }
 }
 
 extension SyncStepResult {

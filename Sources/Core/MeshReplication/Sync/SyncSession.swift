@@ -35,6 +35,10 @@ package struct SyncSession: Sendable {
         package var pausedCount = 0
         /// Which individual scopes are equal, if this message shows that.
         package var scopeAgreement: ScopeAgreement?
+        /// The scopes whose roots differ. Only one message of a round shows them.
+        package var differingScopes: [Scope] = []
+        /// How many scopes the round compares, as far as this end knows yet.
+        package var scopeCount: Int = 0
         /// The store adds those of the session's `awaitedScopes` that are equal.
         package var equalScopes: Set<Scope> = []
         /// Ranges to fetch again from the logs of this site's other servers, including overwritten
@@ -74,6 +78,7 @@ package struct SyncSession: Sendable {
     private var tries: [Scope: AuthorTrie] = [:]
     private var scopesByNumber: [Scope] = []
     private var encodedRoots: [UInt8] = []
+    private var ownScopeCount: Int = 0
     var replyBytes = 0
     /// The logs that this session has mentioned.
     private var logsByTag: [UInt64: LogName] = [:]
@@ -98,7 +103,9 @@ package struct SyncSession: Sendable {
     /// The initiator's first message.
     package mutating func begin(_ index: some RecordIndex) throws -> SyncMessage {
         subset = ScopeSubset(round: round, scopes: try scopes(index).count(where: mayShare))
-        encodedRoots = encodeRoots(try roots(index))
+        let roots = try roots(index)
+        ownScopeCount = roots.count
+        encodedRoots = encodeRoots(roots)
         return SyncMessage([.summary(salt.tag(encodedRoots), subset)])
     }
 
@@ -119,10 +126,26 @@ package struct SyncSession: Sendable {
             try receive(part, index, outcome: &outcome)
         }
         outcome.subsetCount = subset.count
+        outcome.scopeCount = max(ownScopeCount, scopesByNumber.count(where: mayShare))
+        if messagesReceived == (role == .initiator ? 1 : 2) {
+            outcome.differingScopes = scopes(in: role == .initiator ? outcome.reply : message)
+        }
         outcome.scopeAgreement = ScopeAgreement(
             message, in: self, isInSync: outcome.isInSync, scopesByNumber: scopesByNumber,
             isCompared: { [mayShare, subset] in mayShare($0) && subset.contains($0) })
         return outcome
+    }
+
+    /// The shared scopes that a message mentions. The initiator's second has those that differ.
+    private func scopes(in message: SyncMessage) -> [Scope] {
+        var scopes: Set<Scope> = []
+        for part in message.parts {
+            if case .scopes(let added) = part { scopes.formUnion(added.map(\.scope)) }
+            if let number = part.scopeNumber, number < scopesByNumber.count {
+                scopes.insert(scopesByNumber[number])
+            }
+        }
+        return scopes.filter(mayShare).sorted()
     }
 
     private func scopes(_ index: some RecordIndex) throws -> [Scope] {

@@ -42,6 +42,7 @@ final class ContentQueue: Sendable {
 
     let writer: StoreWriter
     var store: StoreReader { writer.reader }
+    let rejections: RejectionMonitor
     let verifier = FileVerifier()
     /// The files that requests found corrupt, until the queue starts their repair.
     private let corruptFiles = Mutex<[Digest: Set<Int>]>([:])
@@ -67,12 +68,13 @@ final class ContentQueue: Sendable {
 
     init(
         writer: StoreWriter, settings: ContentSettings, logger: Logger, connections: LinkTable,
-        clock: any NodeClock
+        rejections: RejectionMonitor, clock: any NodeClock
     ) throws {
         let closed = Flag()
         self.closed = closed
         self.writer = writer
         self.connections = connections
+        self.rejections = rejections
         self.clock = clock
         probeCommand = settings.probe
         nextHeartbeat = Mutex(clock.now)
@@ -150,6 +152,7 @@ final class ContentQueue: Sendable {
             }
             current = next
         }
+        for (sender, cause) in output.rejections { rejections.record(cause, from: sender) }
         for link in output.linksToClose { connections[LinkID(link)]?.close() }
         for (link, messages) in output.messages { connections[LinkID(link)]?.send(messages) }
         for work in output.background { start(work) }

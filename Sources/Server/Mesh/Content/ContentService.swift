@@ -185,11 +185,11 @@ package struct ContentService: Sendable {
     ///
     /// - Returns: the indexes of the chunks that the publisher must send.
     package func beginPublication(
-        _ encoded: [UInt8], manifest bytes: [UInt8]
+        _ encoded: [UInt8], manifest bytes: [UInt8], from sender: String
     ) async throws -> [Range<Int>] {
         try await queue.run { worker -> [Range<Int>] in
-            let signed = try verified(encoded)
-            try Self.check(manifest: bytes, of: signed.release)
+            let signed = try verified(encoded, from: sender)
+            try check(manifest: bytes, of: signed.release, from: sender)
             try Self.checkNumber(signed, worker)
             do throws(StoreError) {
                 return try worker.beginUpload(signed.release, manifest: bytes)
@@ -200,7 +200,9 @@ package struct ContentService: Sendable {
     }
 
     /// Stores uploaded chunks, which are concatenated in the order of their indexes.
-    package func insert(_ manifest: Digest, _ indexes: [Range<Int>], bytes: [UInt8]) async throws {
+    package func insert(
+        _ manifest: Digest, _ indexes: [Range<Int>], bytes: [UInt8], from sender: String
+    ) async throws {
         try await queue.run { worker in
             var contentStore = worker.contentStore
             guard let layout = contentStore.layout(manifest) else {
@@ -217,11 +219,18 @@ package struct ContentService: Sendable {
                     throw MeshError(.releaseRefused, "the request body ends inside chunk \(index)")
                 }
                 let chunk = Array(rest.prefix(size))
-                guard worker.exchange.insert(manifest, index, bytes: chunk, store: &contentStore)
-                else {
-                    throw MeshError(
+                switch worker.exchange.insert(manifest, index, bytes: chunk, store: &contentStore) {
+                case .stored: break
+                case .corrupt(let cause): throw reject(cause, from: sender)
+                case .unwritable:
+                    let name: String = layout.describe(chunk: index)
+                    let failure = MeshError(
                         .releaseRefused,
-                        "chunk \(index) does not match its hash, or could not be written to disk")
+                        "could not write \(name); check the server's disk and its free space")
+                    queue.store.report(operation: "store an uploaded chunk", error: failure)
+                    throw failure
+                case .unexpected:
+                    throw MeshError(.releaseRefused, "the upload was interrupted; start again")
                 }
                 rest = rest.dropFirst(size)
             }
@@ -229,9 +238,11 @@ package struct ContentService: Sendable {
     }
 
     /// Publishes a release whose files have all been uploaded.
-    package func commitPublication(_ encoded: [UInt8]) async throws -> ReleaseNumber {
+    package func commitPublication(_ encoded: [UInt8], from sender: String) async throws
+        -> ReleaseNumber
+    {
         let (signed, isKnown) = try await queue.run { worker -> (SignedRelease, Bool) in
-            let signed = try verified(encoded)
+            let signed = try verified(encoded, from: sender)
             let release = signed.release
             try Self.checkNumber(signed, worker)
             guard worker.contentStore.isComplete(release.manifest) else {
@@ -263,12 +274,17 @@ package struct ContentService: Sendable {
         return rollback.release
     }
 
-    private func verified(_ bytes: [UInt8]) throws -> SignedRelease {
+    private func reject(_ cause: String, from sender: String) -> MeshError {
+        queue.rejections.record(cause, from: sender)
+        return MeshError(.releaseRefused, cause)
+    }
+
+    private func verified(_ bytes: [UInt8], from sender: String) throws -> SignedRelease {
         let signed: SignedRelease
         do throws(ReleaseError) {
             signed = try SignedRelease(decoding: bytes, root: queue.store.identity.root)
         } catch {
-            throw MeshError(.releaseRefused, "the release is invalid: \(error)")
+            throw reject("the release is invalid: \(error)", from: sender)
         }
         guard signed.delegation.isTrusted else {
             throw MeshError(
@@ -279,10 +295,10 @@ package struct ContentService: Sendable {
         return signed
     }
 
-    private static func check(manifest bytes: [UInt8], of release: Release) throws {
+    private func check(manifest bytes: [UInt8], of release: Release, from sender: String) throws {
         guard Manifest.id(ofManifest: bytes) == release.manifest,
             bytes.count == Int(release.manifestBytes)
-        else { throw MeshError(.releaseRefused, "the manifest does not match the signed release") }
+        else { throw reject("the manifest does not match the signed release", from: sender) }
         let manifest: Manifest
         do throws(ReleaseError) { manifest = try Manifest(decoding: bytes) } catch {
             throw MeshError(.releaseRefused, "the manifest is invalid: \(error)")

@@ -5,6 +5,7 @@ package import MeshContent
 package import MeshContentStore
 package import MeshCore
 package import MeshStore
+internal import MeshTrust
 
 /// Connects two state machines to the disk: `ContentRollout`, which decides when to download and
 /// activate a release of files, and `ContentExchange`, which transfers its chunks between peers.
@@ -27,6 +28,7 @@ package struct ContentWorker {
         package var messages: [UInt64: [[UInt8]]] = [:]
         package var linksToClose: [UInt64] = []
         package var background: [Background] = []
+        var rejections: [(sender: String, cause: String)] = []
 
         package var changesServed: Bool { served != nil }
     }
@@ -207,6 +209,7 @@ package struct ContentWorker {
                 .contentLinkClosed, "Closed a link because the peer sent an invalid message",
                 metadata: ["reason": "\(reason)"])
             output.linksToClose.append(link)
+        case .rejected(let peer, let cause): output.rejections.append((peer.ticket.fullName, cause))
         case .compute(let delta):
             let reader = TreeReader([delta.manifest, delta.base], in: contentStore)
             output.background.append(.compute(delta, reader))

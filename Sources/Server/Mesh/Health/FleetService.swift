@@ -37,6 +37,7 @@ public struct FleetService: Sendable {
     }
 
     package var monitor: HealthMonitor { sources.monitor }
+    package var sync: SyncService { SyncService(sources: sources) }
 
     private func healthSnapshot() async throws -> HealthSnapshot {
         if let sharedSnapshot {

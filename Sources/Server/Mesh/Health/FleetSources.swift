@@ -20,5 +20,6 @@ struct HealthSources: Sendable {
     let localStateFailure: StoreError?
     let dataDirectory: String
     let clients: ClientMonitor
+    let rejections: RejectionMonitor
     var clock: any NodeClock { fleet.clock }
 }

@@ -67,6 +67,11 @@ extension PeerView {
         rttSeconds = (snapshot.members[facts.id]?.roundTrip ?? server.link?.roundTrip)?.seconds
         behindSeconds = status.lag?.age.seconds
         lastSyncSeconds = facts.syncAge?.seconds
+        lastRound = server.link?.verdict.rawValue
+        if let repair = snapshot.syncHistories[facts.id]?.repairs(now: snapshot.at).first {
+            repaired = repair.total.received + repair.total.sent
+            repairedSeconds = snapshot.at.since(repair.at).seconds
+        }
         clockOffsetSeconds = facts.clockOffset?.seconds
         version = status.report?.softwareVersion ?? snapshot.syncStates[facts.id]?.version
         reportSeconds = status.reportAge?.seconds

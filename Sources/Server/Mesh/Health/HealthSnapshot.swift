@@ -93,6 +93,7 @@ struct HealthSnapshot: Sendable {
         facts.firstFillReason = store.repairs.firstFillReason()
         facts.dataDirectory = sources.dataDirectory
         facts.clients = sources.clients.facts
+        facts.rejections = sources.rejections.table
         facts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
         facts.corruptRecords = isRepairOver(sources, snapshot) ? 0 : stored.corruptRecords
         facts.rebuildWarnings = sources.recovery.warnings

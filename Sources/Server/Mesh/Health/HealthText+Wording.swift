@@ -63,6 +63,7 @@ extension HealthText {
         case .replaced: ("\(subject)\(text(.address, " at ")) was replaced but is still running", "stop it\(text(.path, "; its data is in "))")
         case .copied: ("another server is running with the key of \(subject)", "if a copy is running, stop it")
         case .forked: ("\(subject) signed conflicting commits: its disk was copied or restored", "if a copy is running, stop it")
+        case .dataRejected: ("\(subject) has rejected forged or corrupt data\(text(.servers, " from ")) \(counted("time") ?? "repeatedly")\(reason)", "if it was an imported file, export it again; if a server sent it, check that server's memory and disk, and revoke it if it may have been tampered with")
         case .approvalPending where issue.text(.fingerprint) != nil: ("\(subject)\(text(.address, " at ")) is waiting for approval", "give the fingerprint\(text(.fingerprint, " ")) to the operator")
         case .approvalPending: ("\(subject)\(text(.address, " at ")) is waiting for approval", "run: meshctl approve")
         case .keyNotEscrowed: ("no central server has confirmed that it holds the storage key of \(subject), which may stay locked after a power cut; \(counted("neighbour") ?? "no neighbour") confirmed", "restore the link to the centre")

@@ -28,7 +28,7 @@ extension FleetService {
     }
 }
 
-/// Builds the Prometheus metrics. Labels are site names or constants, never keys or client input.
+/// Builds the Prometheus metrics. Labels are names or constants, never keys or client input.
 private struct NodeMetrics {
     let sources: HealthSources
     let readiness: ReadinessCheck
@@ -48,7 +48,8 @@ private struct NodeMetrics {
                 "uptime_seconds", "Seconds since the start.", value: sources.clock.uptime.seconds),
             .gauge("ready", "1 if /readyz returns 200.", value: isReady ? 1 : 0),
             Metric(
-                "events_total", .counter, help: "Dropped, refused and late messages and requests.",
+                "events_total", .counter,
+                help: "Anti-entropy, and dropped, refused and late messages and requests.",
                 samples: events.sorted { $0.key < $1.key }.map {
                     .init($0.value, ("event", $0.key))
                 }),
@@ -102,6 +103,12 @@ private struct NodeMetrics {
             .gauge(
                 "sync_age_seconds", "The longest time since a linked server was found in sync.",
                 value: syncAges.max()?.seconds ?? 0),
+            Metric(
+                "rejected_total", .counter,
+                help: "Data that failed its signature or hash, by sender.",
+                samples: health.assessment.facts.rejections.totals.sorted { $0.key < $1.key }.map {
+                    .init($0.value, ("sender", $0.key))
+                }),
         ]
     }
 

@@ -105,6 +105,7 @@ struct EngineLoop {
         return NodeSnapshot(
             at: now, peers: engine.peers, overdue: engine.overdue(at: now),
             members: engine.membership.byNode, syncStates: engine.syncStates,
+            syncHistories: engine.syncHistories,
             reports: engine.reports, clockError: engine.clockError,
             clock: engine.clockReading(now: now), hasDuplicate: engine.hasClone(now),
             addresses: engine.addresses, gateway: engine.membership.gateway,

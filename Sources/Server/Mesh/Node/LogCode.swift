@@ -40,6 +40,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case approvalWanted = "approval_wanted"
     case revoked
     case ticketUsedTwice = "ticket_used_twice"
+    case dataRejected = "data_rejected"
     case locked
     /// An escrowed storage key was sent to its owner.
     case keyReturned = "key_handed"
@@ -48,6 +49,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case keySlotNotKept = "key_slot_not_kept"
 
     // Storage.
+    case syncRepaired = "sync_repaired"
     case retentionFailed = "retention_failed"
     case expiryFailed = "expiry_failed"
     case diskFailed = "disk_failed"
@@ -118,14 +120,14 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .fleetChanged, .fleetNotSaved, .rootChanged, .rootNotKept, .secretChanged,
             .secretRefused, .secretNotKept, .approved, .approvalRefused, .approvalNotKept,
             .approvalWanted, .revoked, .ticketUsedTwice, .locked, .keyReturned, .unlockCodeIssued,
-            .unlockCodeUsed, .keySlotNotKept:
+            .unlockCodeUsed, .keySlotNotKept, .dataRejected:
             .trust
         case .retentionFailed, .expiryFailed, .diskFailed, .diskStalled, .diskReadOnly, .diskFull,
             .diskRecovered, .databaseCorrupt, .databaseRebuilt, .localStateCorrupt, .writesLost,
             .retryUnverified, .housekeepingFailed, .storeOperationFailed, .writtenTwice,
             .folderUnused, .erasureDone, .erasureDelayed, .backupSent, .backupFailed,
             .databaseUnavailable, .databaseAvailable, .leaseLost, .standby, .storeMissing,
-            .storeRemoved:
+            .storeRemoved, .syncRepaired:
             .records
         case .contentUnreadable, .contentChanged, .contentRefused, .contentLinkClosed,
             .releaseComplete, .releaseActive, .releaseEarly, .releaseRemoved, .probeNotRun,
@@ -141,7 +143,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     package var level: Logger.Level {
         switch self {
         case .connectionFailed, .dialFailed, .secretRefused, .approvalRefused: .debug
-        case .linkUp, .linkEnded, .memberChanged: .info
+        case .linkUp, .linkEnded, .memberChanged, .syncRepaired: .info
         case .keepAliveShortened, .fleetChanged, .gatewayRestored, .clockCorrected, .addressTaken,
             .addressGiven, .rootChanged, .secretChanged, .approved, .approvalWanted, .locked,
             .keyReturned, .unlockCodeIssued, .unlockCodeUsed, .diskRecovered, .erasureDone,
@@ -153,7 +155,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .retentionFailed, .expiryFailed, .databaseRebuilt, .localStateCorrupt, .retryUnverified,
             .housekeepingFailed, .storeOperationFailed, .writtenTwice, .folderUnused,
             .erasureDelayed, .contentLinkClosed, .releaseEarly, .certificateEnds, .renewalFailed,
-            .pagePortClosed:
+            .pagePortClosed, .dataRejected:
             .warning
         case .seedWrong, .fleetNotSaved, .addressFailed, .rootNotKept, .secretNotKept,
             .approvalNotKept, .keySlotNotKept, .diskFull, .databaseCorrupt, .backupFailed,
@@ -187,6 +189,8 @@ extension Notice {
         switch self {
         case .linkEnded: .linkEnded
         case .fork: .writtenTwice
+        case .repaired: .syncRepaired
+        case .forgery: .dataRejected
         case .member: .memberChanged
         case .revoked: .revoked
         case .ticketUsedTwice: .ticketUsedTwice

@@ -29,6 +29,7 @@ final class NodeParts: Sendable {
     let identity: IdentityUpdater
     let disk: DiskMonitor
     let clients: ClientMonitor
+    let rejections: RejectionMonitor
     let content: ContentQueue
     let queryEngine: QueryEngine
     let sources: FleetSources
@@ -66,9 +67,10 @@ final class NodeParts: Sendable {
             writer: store.writer, directory: configuration.directory, logger: logger, clock: clock
         ) { [engine] in engine.post(.hostState($0)) }
         clients = ClientMonitor(store: store.reader, disk: disk, clock: clock)
+        rejections = RejectionMonitor(logger: logger, clock: clock)
         content = try ContentQueue(
             writer: store.writer, settings: configuration.content, logger: logger,
-            connections: connections, clock: clock)
+            connections: connections, rejections: rejections, clock: clock)
         queryEngine = QueryEngine(store.reader, directory: directory, hub: changeHub, clock: clock)
         sources = FleetSources(
             store: store.reader, engine: engine, isDiscovering: configuration.discovery,
@@ -89,7 +91,7 @@ final class NodeParts: Sendable {
             sources: HealthSources(
                 fleet: sources, monitor: health, recovery: storage.recoveryStatus,
                 localStateFailure: storage.localStateFailure, dataDirectory: directory,
-                clients: clients),
+                clients: clients, rejections: rejections),
             readiness: readiness, process: process)
         inquiries = RemoteInquiries(
             writer: store.writer, sources: sources,

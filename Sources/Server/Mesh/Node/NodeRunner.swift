@@ -167,7 +167,7 @@ struct NodeRunner: Sendable {
         }
         let host = ServerHost(
             network: network, identity: parts.identity, fleet: fleetRecorder,
-            departure: parts.departureState, logger: logger)
+            departure: parts.departureState, rejections: parts.rejections, logger: logger)
         let driver = parts.runtime.makeDriver(settings) { .random(in: .min ... .max) }
         EngineLoop(
             handle: parts.engine, host: host, own: store.reader.identity.certificate,

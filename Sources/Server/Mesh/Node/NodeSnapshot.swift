@@ -16,6 +16,7 @@ package struct NodeSnapshot: Sendable {
     package var members: [NodeID: Member] = [:]
     /// The results of anti-entropy with every node that has been linked since the start.
     package var syncStates: [NodeID: PeerSyncState] = [:]
+    package var syncHistories: [NodeID: SyncHistory] = [:]
     /// The health report that each server has gossiped.
     package var reports = ReportTable(now: Instant(nanoseconds: 0))
     /// How far this host's clock is behind the time that its peers agree on; nil if it is accurate.

@@ -4,6 +4,7 @@ internal import Logging
 internal import MeshCore
 internal import MeshEngine
 internal import MeshRuntime
+internal import MeshTrust
 
 /// Performs the runtime's effects on real sockets and files.
 struct ServerHost: NodeHost {
@@ -11,6 +12,7 @@ struct ServerHost: NodeHost {
     let identity: IdentityUpdater
     let fleet: FleetRecorder
     let departure: DepartureState
+    let rejections: RejectionMonitor
     let logger: Logger
     let unsent = SendBuffer()
 
@@ -50,6 +52,8 @@ struct ServerHost: NodeHost {
 
     func report(_ event: RuntimeEvent) {
         switch event {
+        case .notice(.forgery(let peer, let kind, let cause), _):
+            rejections.record(cause, from: peer.ticket.fullName, isFault: !kind.dependsOnRootKeys)
         case .notice(let notice, let link):
             let metadata: Logger.Metadata = link.map { ["link.id": "\($0.number)"] } ?? [:]
             logger.log(notice.code, "\(notice)", metadata: metadata)

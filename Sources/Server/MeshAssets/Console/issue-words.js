@@ -53,6 +53,7 @@ export const WORDS = {
   replaced: ["warn", "% was replaced but is still running", "Switch the old server off."],
   copied: ["bad", "A copy of % is running"],
   forked: ["bad", "The disk of % was copied or restored"],
+  data_rejected: ["warn", "% has refused damaged data"],
   approval_pending: ["warn", "% is waiting for approval", "Ask your operator to approve it. That needs the mesh's keys."],
   key_not_escrowed: ["warn", "% may stay locked after a power cut", "Keep it on until the centre is reachable."],
   ticket_reused: ["bad", "Two servers claim to be %"],

@@ -60,19 +60,20 @@ struct ReleaseResource {
             throw Problem(
                 .badPublication, "the body must be a signed release and its manifest: \(error)")
         }
-        let missing = try await content.beginPublication(signed, manifest: manifest)
+        let missing = try await content.beginPublication(
+            signed, manifest: manifest, from: call.access.owner)
         return try .json(PublicationView(missing: missing.map { [$0.lowerBound, $0.upperBound] }))
     }
 
     func upload(_ call: Call) async throws {
         let (manifest, indexes) = try Self.chunkSelection(call)
         let bytes = try call.request.body(upTo: ContentService.transferBytesMax)
-        try await content.insert(manifest, indexes, bytes: bytes)
+        try await content.insert(manifest, indexes, bytes: bytes, from: call.access.owner)
     }
 
     func commit(_ call: Call) async throws -> Response {
         let bytes = try call.request.body(upTo: SignedRelease.byteCountMax)
-        let number = try await content.commitPublication(bytes)
+        let number = try await content.commitPublication(bytes, from: call.access.owner)
         return try .json(PublishedView(release: "\(number)"), status: .created)
     }
 

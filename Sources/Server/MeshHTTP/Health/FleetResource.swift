@@ -35,9 +35,15 @@ struct FleetResource: Sendable {
         try await service.certificate(of: try call.subject())
     }
 
-    func sync() -> Response {
-        control.syncNow()
-        return Response(status: .accepted)
+    func sync(_ call: Call) throws -> HandlerResult {
+        guard let text = call.request.parameter("wait") else {
+            control.syncNow()
+            return .now(Response(status: .accepted))
+        }
+        guard let wait = Duration(wait: text), wait <= .seconds(60) else {
+            throw Problem(.badWait, "wait must be a time of at most 60s, such as 5s, not '\(text)'")
+        }
+        return .later { try .json(try await service.sync.run(wait: wait)) }
     }
 
     /// Removes this server from the mesh; the process then exits by itself.
@@ -118,8 +124,17 @@ extension FleetResource {
             .POST, "/v1/sync",
             summary: "Start an anti-entropy round with every peer now.",
             permission: .operatorGrant(.write), placement: .local,
-            responses: [.status(202, "The rounds have started.")],
-            handler: .inline { api, _ in .now(api.fleet.sync()) }),
+            disk: .respondsDespiteFailure,
+            parameters: [
+                .query(
+                    "wait", "How long to wait for the results, such as `5s`.",
+                    schema: ["type": "string"])
+            ],
+            responses: [
+                .json(200, "With `wait`: the results.", schema: SyncSchemas.results),
+                .status(202, "The rounds have started."),
+            ],
+            handler: .inline { try $0.fleet.sync($1) }),
     ]
 
     private static let subject = PathVariable(name: "subject")

@@ -72,6 +72,10 @@ enum FleetSchemas {
                     "disk_free_bytes": .count("Free space on its disk."),
                     // `2/3` means that two of the server's three content channels are up to date.
                     "content": .text("`ok`, `failed`, or current channels of all, such as `2/3`."),
+                    "last_round": .text(
+                        "Its link's last round: `in_sync`, `differs` or `unknown`."),
+                    "repaired": .count("Records that the last repair by anti-entropy moved."),
+                    "repaired_seconds": .real("The age of that repair."),
                     "last_sync_seconds": .real("Seconds since both were found in sync."),
                     "clock_offset_seconds": .real("How far its clock is ahead of this host's."),
                     "version": .text("Its version of meshd."), "health": health,

@@ -84,7 +84,9 @@ final class TransferServer {
             for index in missing.joined() {
                 let id: Digest? = store.layout(release.manifest)?.chunks[index].id
                 let bytes: [UInt8] = id.flatMap { chunks[$0] } ?? []
-                if !worker.exchange.insert(release.manifest, index, bytes: bytes, store: &store) {
+                if worker.exchange.insert(release.manifest, index, bytes: bytes, store: &store)
+                    != .stored
+                {
                     world.checker.fail("\(name) refused an uploaded chunk")
                 }
             }

@@ -29,6 +29,17 @@ import Testing
         #expect(f.effects().closed == [keepsOld ? LinkID(9) : old.id])
     }
 
+    @Test func `report the first forgery with its sender and cause`() {
+        let link = f.link()
+        f.links.punish(link.id, for: .forgery(.reports), now: f.now, &f.out)
+        guard case .log(.forgery(let sender, _, let cause), _)? = f.effects().first else {
+            Issue.record("nothing was logged")
+            return
+        }
+        #expect(sender.node == link.node)
+        #expect(cause == "a health report has a wrong signature")
+    }
+
     @Test func `close a link at the third forgery`() {
         let link = f.link()
         let closed = (0..<3).map { _ in

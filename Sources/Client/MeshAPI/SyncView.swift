@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The results of the anti-entropy rounds that a request has started.
+public struct SyncView: Codable, Sendable {
+    /// The result for one peer.
+    public struct Peer: Codable, Sendable {
+        /// Its name, as `SITE/NAME`.
+        public var server: String
+        /// Whether the responding server has a link with it.
+        public var linked: Bool
+        /// `in_sync`, `differs`, or `unknown` if no round has finished since the request.
+        public var result: String
+        /// The latest rounds; nil if none has begun since the request.
+        public var latest: Report?
+        /// Earlier rounds that repaired something, the newest first.
+        public var repairs: [Report] = []
+
+        package init(server: String, linked: Bool, result: String) {
+            self.server = server
+            self.linked = linked
+            self.result = result
+        }
+    }
+
+    /// What a run of consecutive rounds found and repaired.
+    public struct Report: Codable, Sendable {
+        /// Seconds since the last of them began.
+        public var ageSeconds: Double
+        /// How many scopes were compared.
+        public var scopes: Int = 0
+        /// The scopes whose Merkle roots differed.
+        public var differences: [Difference] = []
+        /// At least this many further scopes differed.
+        public var omittedScopes: Int = 0
+        /// The size of the hashes that both servers sent.
+        public var digestBytes: Int = 0
+        /// The records of all scopes, including the omitted ones.
+        public var records: Records
+
+        package init(ageSeconds: Double, records: Records) {
+            self.ageSeconds = ageSeconds
+            self.records = records
+        }
+    }
+
+    /// A scope whose Merkle roots differed.
+    public struct Difference: Codable, Sendable {
+        /// The scope.
+        public var scope: String
+        /// The records that repaired it.
+        public var records: Records
+        /// The parts of its logs that were transferred.
+        public var ranges: [LogRange] = []
+        /// Whether further ranges were omitted.
+        public var moreRanges: Bool = false
+
+        package init(scope: String, records: Records) {
+            self.scope = scope
+            self.records = records
+        }
+    }
+
+    /// Records that were transferred.
+    public struct Records: Codable, Sendable {
+        /// How many arrived and were new.
+        public var received: UInt64
+        /// How many were sent.
+        public var sent: UInt64
+        /// The size of both, with signatures and before compression.
+        public var bytes: UInt64
+
+        package init(received: UInt64, sent: UInt64, bytes: UInt64) {
+            self.received = received
+            self.sent = sent
+            self.bytes = bytes
+        }
+    }
+
+    /// Consecutive sequence numbers of one author's log.
+    public struct LogRange: Codable, Sendable {
+        /// `SITE/NAME`, or the node ID if the name is unknown.
+        public var author: String
+        /// `sent` or `received`.
+        public var direction: String
+        /// The first sequence number.
+        public var first: UInt64
+        /// The last sequence number.
+        public var last: UInt64
+
+        package init(author: String, direction: String, sequences: ClosedRange<UInt64>) {
+            self.author = author
+            self.direction = direction
+            first = sequences.lowerBound
+            last = sequences.upperBound
+        }
+    }
+
+    /// The API version.
+    public var v: Int = meshAPIVersion
+    /// The linked peers, and those that are unreachable or were repaired on a link that has closed.
+    public var peers: [Peer]
+
+    package init(peers: [Peer]) { self.peers = peers }
+}
