@@ -193,12 +193,15 @@ extension PeerView {
         writer.object { writer in
             writer.member("behind", behind)
             writer.member("behind_seconds", behindSeconds)
+            writer.member("carrier", carrier)
+            if let carries { writer.array("carries", carries) { $0.string($1) } }
             writer.member("clock_offset_seconds", clockOffsetSeconds)
             writer.member("content", content)
             writer.member("disk_free_bytes", diskFreeBytes)
             writer.array("groups", groups) { $0.string($1) }
             if let health { writer.nested("health") { health.write(to: &$0) } }
             writer.member("id", id)
+            writer.member("interface", interface)
             writer.member("last_round", lastRound)
             writer.member("last_sync_seconds", lastSyncSeconds)
             writer.member("node", node)

@@ -18,6 +18,12 @@ public struct PeerView: Codable, Sendable {
     public var stateSeconds: Double?
     /// How it is reached: `lan ADDRESS`, `wan ADDRESS`, `via NODE`, or `-`.
     public var path: String
+    /// The responding node's network interface, for a link on a LAN.
+    public var interface: String?
+    /// The server of another site through which the link runs, as `SITE/NAME`.
+    public var carrier: String?
+    /// For the responding node, the other sites that it carries to the centre, if any.
+    public var carries: [String]?
     /// The last round trip, in seconds.
     public var rttSeconds: Double?
     /// How many of this node's records it lacks; nil if unknown. The number comes from anti-entropy

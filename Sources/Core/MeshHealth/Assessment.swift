@@ -110,7 +110,7 @@ package struct Assessment: Sendable {
     }
 
     /// Returns `localSiteIssues`, plus the issues of the servers in `others` and of their sites. A
-    /// server at another site contributes only faults and replication stalls, and only while alive.
+    /// server at another site contributes only faults, stalls and warnings, and only while alive.
     package func issues(including others: [ServerHealth]) -> [HealthIssue] {
         let localSite = facts.thisServer.status.site
         let remoteIssues = others.filter {
@@ -120,11 +120,11 @@ package struct Assessment: Sendable {
         let bySite: [String: [HealthIssue]] = siteWideIssues
         let siteWide: [HealthIssue] = Set(others.map(\.status.site)).subtracting([localSite])
             .sorted().flatMap { bySite[$0] ?? [] }
-        let faultsAndStalls: [HealthIssue] = remoteIssues.filter {
-            $0.code.kind == .fault || $0.code.kind == .stall
+        let certain: [HealthIssue] = remoteIssues.filter {
+            [.fault, .stall, .warning].contains($0.code.kind)
         }
         let listedSites: Set<Substring> = Set(others.map { $0.status.site[...] })
-        return localSiteIssues + faultsAndStalls + siteWide
+        return localSiteIssues + certain + siteWide
             + secondHandIssues.filter { listedSites.contains($0.subject.prefix { $0 != "/" }) }
     }
 

@@ -33,6 +33,14 @@ package struct ChannelHealth: Sendable {
     package let progress: ChannelProgress?
     /// The first release that a newer one replaced while the server was downloading.
     let firstMissed: ReleaseNumber?
+    var isUnreachable: Bool = false
+
+    /// The result for a server that may have got the release from another site or from a file.
+    var markedUnreachable: ChannelHealth {
+        var marked: ChannelHealth = self
+        marked.isUnreachable = true
+        return marked
+    }
 
     /// The result for a server that cannot learn of new releases, and so may only seem up to date.
     var markedUnknownIfSettled: ChannelHealth {
@@ -56,12 +64,14 @@ package struct ChannelHealth: Sendable {
         if reason.isEmpty, let firstMissed {
             reason = "since \(firstMissed), no release has finished downloading"
         }
+        let lacksNews: Bool = state == .behind && (isUnreachable || progress == nil)
         return HealthIssue(
             state == .failed ? .contentFailed : .contentBehind, server,
             with: [
                 .channel: .text(channel), .release: release.map { .text($0.description) },
                 .active: progress?.active.map { .text($0.description) },
                 .reason: reason.isEmpty ? nil : .text(reason),
+                .cause: lacksNews ? .text(HealthIssue.Code.silent.rawValue) : nil,
             ])
     }
 }

@@ -46,11 +46,19 @@ package struct Diagnosis {
         }
         if server.isLinked, !sharesRecords { return HealthIssue(.noGrant, server.name) }
         if let firstIssue { return firstIssue }
+        // The state of the path to the centre has no bearing on a link with another site.
+        guard facts.receivesReportsFrom(server) else {
+            return lagIssue(of: server) ?? inSync(server.name, with: [server])
+        }
+        let lineDown: HealthIssue? =
+            server.isCentral ? assessment.localSiteIssues.first { $0.code == .lineDown } : nil
         if case .relay(let gateway) = server.path {
             let via: HealthIssue.Value? = gateway.map { .text($0) }
-            return localStall() ?? HealthIssue(.relayed, server.name, with: [.servers: via])
+            return localStall() ?? lineDown
+                ?? HealthIssue(.relayed, server.name, with: [.servers: via])
         }
-        return lagIssue(of: server) ?? localStall() ?? inSync(server.name, with: [server])
+        return lagIssue(of: server) ?? localStall() ?? lineDown
+            ?? inSync(server.name, with: [server])
     }
 
     /// - Parameter replicas: all servers that may store the scope, which can include this one.

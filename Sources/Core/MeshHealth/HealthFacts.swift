@@ -22,6 +22,8 @@ package struct ServerFacts: Sendable {
     /// Whether it belongs to a shard of the centre that does not serve the local site.
     package var isOfOtherShard = false
     package var path = Path.absent
+    /// The server of another site through which the link with it runs, as `SITE/NAME`.
+    package var carrier: String?
     /// Time since an anti-entropy round last found it in sync with the local server.
     package var syncAge: Duration?
     /// Time since records for it ended an idle period of its link, during which rounds are rare.

@@ -10,6 +10,7 @@ extension HealthIssue {
         case unsent = "unsent"
         case behind = "behind"
         case centreUnreachable = "centre_unreachable"
+        case lineDown = "line_down"
         case noPeers = "no_peers"
         case seedSilent = "seed_silent"
         case away = "away"
@@ -93,13 +94,15 @@ extension HealthIssue {
 extension HealthIssue.Code {
     /// The metrics report these besides those that have a health code.
     package static let furtherMetrics: [Self] = [
-        .urlFailing, .requestsRefused, .requestsSlow, .restarting, .tokenExpiring, .settingsInvalid,
-        .settingsNotApplied, .contentBehind, .contentFailed, .revoked, .dataRejected,
+        .lineDown, .urlFailing, .requestsRefused, .requestsSlow, .restarting, .tokenExpiring,
+        .settingsInvalid, .settingsNotApplied, .contentBehind, .contentFailed, .revoked,
+        .dataRejected,
     ]
 
     var kind: Kind {
         switch self {
         case .unsent, .behind, .centreUnreachable, .noPeers, .contentBehind: .stall
+        case .lineDown: .warning
         case .away, .siteVacant, .locked: .outage
         case .suspect, .silent, .syncPending, .lagUnknown, .notObserved: .uncertainty
         default: .fault

@@ -41,6 +41,7 @@ struct LocalRules: Sendable {
             standbyIssues, backupIssues, facts.rejections.issues(of: name, at: facts.now),
             // A failed disk explains whatever clients experience.
             canWrite ? facts.clients.issues(of: name, at: facts.now) : [],
+            lineIssues,
         ]
         let knowsNewestRelease = canWrite && centreUnreachableIssue(includingSuspect: false) == nil
         var status: ObservedServer = facts.thisServer.status
@@ -176,6 +177,16 @@ struct LocalRules: Sendable {
         let needsLink = !facts.thisServer.isCentral || (!seeds.isEmpty && facts.peers.isEmpty)
         if needsLink, !facts.hasLinks { issues.append(HealthIssue(.noPeers, name)) }
         return issues
+    }
+
+    private var lineIssues: [HealthIssue] {
+        let uplinks: [ServerFacts] = facts.peers.filter {
+            $0.isCentral && $0.isLinked && $0.status.state == .alive
+        }
+        guard uplinks.allSatisfy({ $0.carrier != nil }), let carrier = uplinks.first?.carrier else {
+            return []
+        }
+        return [HealthIssue(.lineDown, name, with: [.servers: .text(carrier)])]
     }
 
     private var identityIssues: [HealthIssue] {

@@ -59,6 +59,7 @@ struct PeerRules: Sendable {
             canProgress: status.state != .away && !codeIssues.contains { $0.code.stopsWrites },
             upFor: status.inStateFor, now: facts.now
         ).map { lateChannels.contains($0.channel) ? $0.markedBehindIfFetching : $0 }
+            .map { isAlive ? $0 : $0.markedUnreachable }
         // Collect the issues, the likely root cause first.
         var issues: [HealthIssue] = []
         if let issue = server.incompatibility, status.state == .away {
@@ -81,6 +82,9 @@ struct PeerRules: Sendable {
         let currentChannels: [String?] = channels.filter { $0.state == .current }.map(\.channel)
         issues = issues.merging(
             selfReported.filter { !currentChannels.contains($0.text(.channel)) })
+        // A warning says that the server works, and explains no other issue.
+        let warnings: [HealthIssue] = issues.filter { isAlive && $0.code.kind == .warning }
+        issues = issues.filter { $0.code.kind != .warning } + warnings
         let hasEvidence = isAlive && status.isReportFresh
         return ServerHealth(
             status: status, issues: issues, channels: channels,

@@ -58,6 +58,8 @@ extension HealthIssue.Code {
         case stall
         /// There is no evidence either way.
         case uncertainty
+        /// Everything works, but on a fallback.
+        case warning
     }
 
     var isIncompatibility: Bool { self == .versionIncompatible || self == .rootSplit }

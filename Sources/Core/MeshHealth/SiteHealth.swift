@@ -9,7 +9,7 @@ package struct SiteHealth: Sendable {
     ///
     /// - `dark`: offline, as all of its servers are unreachable.
     /// - `partly`: partly offline, as some are.
-    /// - `troubled`: online, but with a fault.
+    /// - `troubled`: online, but with a fault, or with nothing but a warning.
     /// - `behind`: replication has stalled.
     /// - `unknown`: recent evidence is missing.
     /// - `well`: healthy.
@@ -47,7 +47,7 @@ package struct SiteHealth: Sendable {
             outageDuration = nil
             verdict =
                 switch all.first?.code.kind {
-                case .outage, .fault: .troubled
+                case .outage, .fault, .warning: .troubled
                 case .stall: .behind
                 case .uncertainty: .unknown
                 case nil: .well

@@ -102,6 +102,7 @@ private let replicationCases: [Case] = [
     Case("centre just went quiet", issues: [.suspect], why: .centreUnreachable) {
         $0.centre = .doubtful($0.peers[1].id)
     },
+    Case("carried", issues: [.lineDown], why: .inSync) { $0.peers[1].carrier = "s2/a" },
     Case("outdated seed", issues: [], why: .inSync) { $0.addresses = [seed(failures: 9)] },
     Case("dead seed", issues: [.centreUnreachable, .seedSilent], why: .centreUnreachable) {
         $0.disconnectCentre()
@@ -441,5 +442,32 @@ extension ServerFacts {
         let centre = try server("centre").reporting(own: [issue])
         #expect(centre.status.selfReportedIssues == [HealthIssue(.localStateCorrupt, "hq/centre")])
         #expect(Assessment(replicationCases[0].facts).health(of: centre).issues == [])
+    }
+}
+
+@Suite struct `Links with other sites` {
+    private func carried(_ state: Member.State, reports: [ServerReport.HealthCode] = [])
+        -> ServerFacts
+    {
+        var facts: ServerFacts = server("a", state, reports: reports)
+        let issue = HealthIssue(.lineDown, "s1/a", with: [.servers: .text("s2/a")])
+        facts.status.report?.issues = [ReportedIssue(issue)]
+        return facts
+    }
+
+    @Test func `a dead line hides no stall, and an unreachable site is not carried`() {
+        #expect(siteHealth([carried(.alive)])?.issues.map { $0.text(.servers) } == ["s2/a"])
+        #expect(siteHealth([carried(.alive, reports: [.unsent])])?.verdict == .behind)
+        #expect(siteHealth([carried(.away)])?.issues.map(\.code) == [.away])
+    }
+
+    @Test func `a linked server is in sync although the centre is unreachable`() {
+        var other: ServerFacts = server("x")
+        other.status = ObservedServer(
+            name: "x", site: "s2", state: .alive, inStateFor: nil, lag: nil, healthCodes: [])
+        var facts = HealthFacts(thisServer: server("a"))
+        facts.peers = [other, server("centre")]
+        facts.disconnectCentre()
+        #expect(Diagnosis(Assessment(facts)).server(other, sharesRecords: true).code == .inSync)
     }
 }

@@ -15,6 +15,7 @@ struct HealthLabel {
         "disk_stalled", "disk_read_only", "no_descriptors", "certificate_expired", "revoked",
     ]
     private static let healthy: HealthLabel = HealthLabel("Healthy", .good)
+    private static let lineDown: HealthLabel = HealthLabel("Line down", .warning)
     private static let unknown: HealthLabel = HealthLabel("Unknown", .warning)
 
     let text: String
@@ -29,6 +30,7 @@ struct HealthLabel {
         switch site.state {
         case .dark: HealthLabel("Offline", .bad, for: site.stateSeconds)
         case .partly: HealthLabel("Server down", .warning, for: site.stateSeconds)
+        case .troubled where site.trouble.first?.code == "line_down": lineDown
         case .troubled: HealthLabel("Fault", .warning)
         case .behind: HealthLabel("Behind", .warning)
         case .well: healthy
@@ -43,7 +45,7 @@ struct HealthLabel {
         case .suspect: HealthLabel("No response", .warning)
         case .left: HealthLabel("Left", .faint)
         case .revoked: HealthLabel("Revoked", .faint)
-        default: of(peer.health)
+        default: peer.isOnlyLinked ? HealthLabel("Linked", .good) : of(peer.health)
         }
     }
 
@@ -52,6 +54,7 @@ struct HealthLabel {
             return health?.state == .ok ? healthy : unknown
         }
         let codes: Set<String> = Set(health.issues.map(\.code))
+        if health.issues.first?.code == "line_down" { return lineDown }
         if codes.contains("disk_full") { return HealthLabel("Disk full", .bad) }
         let style: Terminal.Style = codes.isDisjoint(with: outages) ? .warning : .bad
         let fault: (key: String, value: String)? = faults.first { health.checks[$0.key] == .issues }

@@ -19,6 +19,9 @@ struct PeerTable {
         } else {
             show(terminalColumns)
         }
+        if let sites = peers.compactMap(\.carries).first {
+            Console.paragraph("This server carries \(Console.abbreviated(sites)) to the centre.")
+        }
         let others: [IssueView] = issuesOfRows(besides: issues)
         Console.problems(problems + others.map(\.line), issues: issues + others)
     }
@@ -51,6 +54,7 @@ struct PeerTable {
                 "REPAIRED",
                 { $0.repaired == nil ? "-" : Console.behind($0.repaired, $0.repairedSeconds) }
             ),
+            ("INTERFACE", { $0.interface ?? "-" }),
         ]
         return output.output == .wide ? columns + wide : columns
     }
@@ -85,7 +89,7 @@ struct PeerTable {
         var seen: Set<String> = Set(listed.map(identity))
         // A site without its WAN link cannot tell whether anything is wrong with the centre.
         let isCutOff: Bool = listed.contains { $0.code == "centre_unreachable" }
-        return peers.filter { !(isCutOff && $0.role == "central") }
+        return peers.filter { !(isCutOff && $0.role == "central") && !$0.isOnlyLinked }
             .flatMap { $0.health?.issues ?? [] }.filter { seen.insert(identity($0)).inserted }
     }
 
@@ -99,13 +103,16 @@ struct PeerTable {
 
     private static func shortPath(_ peer: PeerView) -> String {
         if peer.state == .own { return "this server" }
+        if let carrier = peer.carrier { return "carried by \(carrier.prefix { $0 != "/" })" }
+        if let interface = peer.interface { return "LAN \(interface)" }
         let kind: Substring = peer.path.prefix { $0 != " " }
         return kind == "lan" || kind == "wan" ? kind.uppercased() : peer.path
     }
 
     /// A relayed server syncs with its gateway, so the time of its last direct link would mislead.
     private static func lastSync(_ peer: PeerView) -> String {
-        guard let seconds = peer.lastSyncSeconds, !peer.path.hasPrefix("via ") else { return "-" }
+        let isRelayed: Bool = peer.path.hasPrefix("via ") && peer.carrier == nil
+        guard let seconds = peer.lastSyncSeconds, !isRelayed else { return "-" }
         return "\(Console.age(max(1, seconds))) ago"
     }
 

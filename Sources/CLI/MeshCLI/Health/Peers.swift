@@ -9,7 +9,10 @@ struct Peers: AsyncParsableCommand {
         discussion: """
             BEHIND counts the records that a server lacks and this one has. UNSENT counts the \
             records of its site that have not reached the centre, with the age of the oldest. \
-            ~ marks an estimate, and ? means unknown. A site lists only its own servers and the centre.
+            ~ marks an estimate, and ? means unknown. A site lists its own servers, the centre, and \
+            the servers of other sites with which this one has a link.
+
+            PATH is LAN with the interface, WAN, 'via' the gateway, or 'carried by' another site.
 
             Lines that start with ! are problems. The exit code is then 2, unless they only say that \
             servers of other sites are unreachable or unknown; 'meshctl sites' covers those.
@@ -80,7 +83,11 @@ struct Peers: AsyncParsableCommand {
 extension PeerView {
     fileprivate var isGone: Bool { state == .away || !state.isMember }
 
+    /// Whether it has a link with the queried server, but reports its health only elsewhere.
+    var isOnlyLinked: Bool { lastRound != nil && health?.issues.first?.code == "not_observed" }
+
     fileprivate var hasTrouble: Bool {
+        if isOnlyLinked { return false }
         if let health { return health.state != .ok }
         // Servers up to version 0.2.0 omit `health`.
         return state == .away || state == .suspect || (trouble ?? []).isEmpty == false

@@ -14,6 +14,7 @@ struct Sites: AsyncParsableCommand {
               Offline      dark      no server is reachable
               Server down  partly    some servers are unreachable
               Fault        troubled  a server or a connector has a fault
+              Line down    troubled  the site works, but another site carries its data
               Behind       behind    records or a release are stuck on their way
               Unknown      unknown   a server has sent no recent report
               Healthy      well      nothing is wrong

@@ -88,13 +88,13 @@ public struct FleetService: Sendable {
         return view
     }
 
-    /// The known servers of one site, or else all that send their health reports to this server.
+    /// The known servers of one site, or else all that are linked with this one or report to it.
     package func peers(of site: String? = nil) async throws -> PeersView {
         let health = try await healthSnapshot()
         let assessment = health.assessment
         let servers = health.fleet.servers.filter { server in
             site.map { server.facts.status.site == $0 }
-                ?? assessment.facts.receivesReportsFrom(server.facts)
+                ?? (server.facts.isLinked || assessment.facts.receivesReportsFrom(server.facts))
         }
         let healthOfServers = servers.map { assessment.health(of: $0.facts) }
         let localID = store.fleetConfig.certificate.node

@@ -143,6 +143,7 @@ struct FleetSnapshot {
             .map { ($0.host, now.since($0.lastHeard)) }
         if let link {
             facts.path = .link(address: link.origin.remote, isLocal: link.origin.isLocal)
+            facts.carrier = link.origin.carrier?.ticket.fullName
         } else if let member, member.state == .alive {
             facts.path = .relay(member.reachableVia.compactMap { names[$0] }.min())
         }

@@ -55,12 +55,16 @@ extension PeerView {
         diskFreeBytes = status.report?.disk?.free
         guard !isThisServer else {
             (state, version) = (.own, meshVersion)
+            carries = snapshot.carriedSites.isEmpty ? nil : snapshot.carriedSites
             return
         }
         state = PeerState(rawValue: status.state.rawValue) ?? .away
         stateSeconds = status.inStateFor?.seconds
         switch facts.path {
-        case .link(let address, let isLocal): path = "\(isLocal ? "lan" : "wan") \(address)"
+        case .link(let address, let isLocal):
+            carrier = facts.carrier
+            interface = isLocal ? server.link?.origin.interface : nil
+            path = carrier.map { "via \($0)" } ?? "\(isLocal ? "lan" : "wan") \(address)"
         case .relay(let gateway) where state != .away: path = "via \(gateway ?? "neighbours")"
         case .relay, .absent: break
         }

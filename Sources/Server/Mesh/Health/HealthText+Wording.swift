@@ -7,9 +7,10 @@ internal import MeshHealth
 extension HealthText {
     var wording: (message: String, advice: String?) {
         switch issue.code {
-        case .unsent: ("\(subject) holds \(counted("record") ?? "records") that the centre has not received\(span("; the oldest has waited "))", "check the WAN link, and run 'meshctl check' at the centre")
+        case .unsent: ("\(subject) holds \(counted("record") ?? "records") that the centre has not confirmed\(span("; the oldest has waited "))", "check the WAN link, and run 'meshctl check' at the centre")
         case .behind: ("\(subject) is missing \(counted("record") ?? "records that other servers have")\(span(" and has not caught up for "))\(catchUpEstimate)", "if the number does not fall, run 'meshctl peers' on \(subject)")
         case .centreUnreachable: ("the centre \(unreachable), so new writes stay at this site\(counted("record").map { "; \($0) unsent" } ?? "")", "check the WAN link, then run: meshctl why\(text(.servers, " "))")
+        case .lineDown: ("the WAN link of \(subject) is down, so it reaches the centre through\(text(.servers, " "))", "check the site's router and WAN link; the site returns to it by itself")
         case .noPeers where isSiteOffline: ("no peer is linked, so \(subject) replicates nothing", "check the centre's WAN link, firewall and load balancer, then run: meshctl sites")
         case .noPeers: ("no peer is linked, so \(subject) replicates nothing", "check that its ticket or mesh.seeds names a central server, then run: meshctl discovery")
         case .seedSilent where issue.text(.address) != nil: ("\(subject) cannot reach its seed\(text(.address, " "))\(reason)", "run: meshctl why\(text(.address, " "))")
@@ -37,6 +38,7 @@ extension HealthText {
         case .settingsInvalid: ("\(subject) would not start with the settings on its disk\(reason)", "run 'meshd --check' on it, and correct that before it restarts")
         case .settingsNotApplied: ("\(subject) has not applied its declared settings\(reason)", "correct the fleet file, and run 'meshctl fleet apply'")
         case .contentBehind where isUpgrade: ("\(subject) has not installed the upgrade\(reason)", "run: meshctl upgrade status")
+        case .contentBehind where issue.text(.cause) != nil: ("\(subject) has not confirmed\(release), and what it serves now is unknown\(text(.active, "; it last reported "))", "run: meshctl content status\(text(.channel, " "))")
         case .contentBehind: ("\(subject) is behind with\(release) and serves \(issue.text(.active) ?? "nothing")\(reason)", "run: meshctl content status\(text(.channel, " "))")
         case .contentFailed where isUpgrade: ("\(subject) has not installed the upgrade\(reason)", "run: meshctl upgrade status")
         case .contentFailed: ("\(subject) cannot serve\(release)\(reason)", "run: meshctl content status\(text(.channel, " "))")

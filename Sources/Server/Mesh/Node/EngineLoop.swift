@@ -113,6 +113,6 @@ struct EngineLoop {
             unapproved: engine.approvals.waiting(now), locked: engine.lockedServers(now),
             keyHolders: engine.keyHolders, counters: counts, discovery: host.network.discoveryLog,
             centre: engine.centreReach(now: now), unsent: engine.unsent(now: now),
-            missing: engine.missing)
+            missing: engine.missing, carriedSites: engine.carriedSites)
     }
 }

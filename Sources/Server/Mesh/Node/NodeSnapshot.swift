@@ -47,6 +47,8 @@ package struct NodeSnapshot: Sendable {
     package var unsent: [Scope: PendingRecords]?
     /// Records that other servers report and this one lacks.
     package var missing: [Scope: PendingRecords] = [:]
+    /// The other sites whose links to the centre run through this server.
+    package var carriedSites: [String] = []
 }
 
 /// The other servers of a site.

@@ -9,7 +9,7 @@ import { explain, issueProblems, problem, problemCard, ranked } from "./issues.j
 import { link } from "./page.js";
 import { me } from "./session.js";
 import { rightsCard } from "./site.js";
-import { drawing, isMember, peerTable } from "./topology.js";
+import { carriedLink, drawing, isMember, peerTable } from "./topology.js";
 import {
   badge,
   button,
@@ -32,7 +32,7 @@ const ROWS_PER_STEP = 50;
 const NAMED_TILES_MAX = 48;
 
 /**
- * Worst first. `connector` is a healthy site with a failing connector.
+ * Worst first. `connector` is a healthy site with a failing connector, and `carried` one whose line is down.
  * @type {{[state: string]: [Tone, string]}}
  */
 const STATES = {
@@ -41,6 +41,7 @@ const STATES = {
   troubled: ["warn", "Fault"],
   behind: ["warn", "Behind"],
   connector: ["warn", "Connector fault"],
+  carried: ["warn", "Line down"],
   unknown: ["unknown", "Unknown"],
   well: ["ok", "Healthy"],
 };
@@ -58,6 +59,22 @@ const pollSites = (page) =>
 
 /** @typedef {Site & {connectors: Connector[]}} Entry */
 
+/** @param {Site[]} sites */
+const carriedLinks = (sites) =>
+  sites.flatMap(({ site, trouble }) => {
+    const carrier = carriedLink(trouble.map(({ issue }) => issue));
+    return carrier ? [{ site, carrier }] : [];
+  });
+
+/** @param {string} site */
+const siteLink = (site) => h("a.name", { href: link(["fleet", site]) }, site);
+
+/** @param {Site[]} sites */
+function carrierCard(sites) {
+  const rows = carriedLinks(sites).map(({ site, carrier }) => [siteLink(carrier.site), carrier.server, siteLink(site)]);
+  return rows.length > 0 && card("Sites that carry others", table(["Site", "Server", "Carries"], rows));
+}
+
 /** @param {Site} site @param {Connector[]} connectors */
 const hasOnlyConnectorFaults = ({ state, trouble }, connectors) =>
   state === "troubled"
@@ -72,10 +89,11 @@ function join(sites, connectors) {
   return sites
     .map((site) => {
       const own = bySite.get(site.site) ?? [];
+      const state = site.trouble[0]?.issue.code === "line_down" ? "carried" : site.state;
       return {
         ...site,
         connectors: own,
-        state: hasOnlyConnectorFaults(site, own) ? "connector" : site.state,
+        state: hasOnlyConnectorFaults(site, own) ? "connector" : state,
       };
     })
     .sort((a, b) => ORDER.indexOf(a.state) - ORDER.indexOf(b.state));
@@ -97,7 +115,7 @@ function cause({ state, state_seconds: seconds, trouble }) {
 
 /** @param {Entry} site */
 const row = (site) => [
-  [h("a.name", { href: link(["fleet", site.site]) }, site.site), site.site === me().site && tag("this site")],
+  [siteLink(site.site), site.site === me().site && tag("this site")],
   [badge(...condition(site.state)), " ", muted(cause(site))],
   `${site.alive} of ${site.servers}`,
   backlog(site),
@@ -185,6 +203,7 @@ export function fleetView(page) {
             : summarise(all),
         ),
         problemCard(channels.flatMap(rolloutProblems)),
+        carrierCard(sites),
         h(
           "div.toolbar",
           null,
@@ -256,9 +275,14 @@ export function fleetSiteView(page) {
     return isStranded ? get(["rights"], { site: name }) : null;
   });
 
-  /** @param {Entry} site @param {Peer[]} servers */
-  function overview(site, servers) {
-    const gateway = servers.find(({ path }) => /^[lw]an /.test(path))?.node;
+  /** @param {Entry} site @param {Peer[]} servers @param {Site[]} sites */
+  function overview(site, servers, sites) {
+    const carried = carriedLink(site.trouble.map(({ issue }) => issue));
+    /** @type {import("./topology.js").SideLink[]} */
+    const links = carriedLinks(sites)
+      .filter(({ carrier }) => carrier.site === name)
+      .map((one) => ({ from: one.carrier.server, name: one.site, state: ["ok", "Carried"] }));
+    const gateway = carried?.gateway ?? servers.find(({ path }) => /^[lw]an /.test(path))?.node;
     const isUp = site.state !== "dark";
     const ages = servers.flatMap(({ state, report_seconds: age }) => (state === "self" ? 0 : (age ?? [])));
     return h(
@@ -267,12 +291,12 @@ export function fleetSiteView(page) {
       name !== me().site &&
         card(
           "Connections",
-          drawing(servers, gateway, {
-            name: "Centre",
-            state: ["ok", "Running"],
-            isUp,
-            label: isUp ? "online" : "offline",
-          }),
+          drawing(
+            servers,
+            gateway,
+            { name: "Centre", state: ["ok", "Running"], isUp, label: isUp ? "online" : "offline" },
+            { carrier: carried?.site, links },
+          ),
         ),
       card(
         "Last report",
@@ -300,7 +324,7 @@ export function fleetSiteView(page) {
         problemCard(problems(site)),
         (rights.data || rights.error) && loaded(rights, (data) => data && rightsCard(data)),
         loaded(peers, (list) => [
-          overview(site, list.peers.filter(isMember)),
+          overview(site, list.peers.filter(isMember), sites),
           card(
             "Servers",
             peerTable(list.peers),

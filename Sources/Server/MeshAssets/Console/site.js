@@ -11,7 +11,7 @@ import { issueProblems, problemCard, ranked } from "./issues.js";
 import { link } from "./page.js";
 import { me } from "./session.js";
 import { summarise } from "./summary.js";
-import { drawing, isMember, peerTable } from "./topology.js";
+import { carriedLink, drawing, isMember, peerTable, sideLinks } from "./topology.js";
 import { button, card, confirmChange, headline, loaded, muted, table } from "./widgets.js";
 
 const EVENTS_SHOWN = 8;
@@ -128,6 +128,7 @@ export function siteView(page) {
     const servers = peers.filter((peer) => peer.site === site && isMember(peer));
     const others = sites.filter((one) => one.site !== site);
     const ofServers = issues.filter(({ code }) => !code.startsWith("connector_"));
+    const carried = carriedLink(issues);
     const summary = summarise(status, servers, ofServers);
     const troubled = isCentral ? others.filter(({ state }) => state !== "well").length : 0;
     if (troubled && summary.tone === "ok") {
@@ -164,7 +165,10 @@ export function siteView(page) {
         null,
         card(
           "Connections",
-          drawing(servers, isCentral ? undefined : status.gateway, remote(status, others)),
+          drawing(servers, isCentral ? undefined : (carried?.gateway ?? status.gateway), remote(status, others), {
+            carrier: carried?.site,
+            links: sideLinks(peers),
+          }),
           isCentral && h("a", { href: link(["fleet"]) }, "Open fleet"),
         ),
         card(

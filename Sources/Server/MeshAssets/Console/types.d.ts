@@ -63,6 +63,9 @@ interface Peer {
   id: string;
   site: string;
   role: "central" | "edge";
+  interface?: string;
+  carrier?: string;
+  carries?: string[];
   path: string;
   state: "self" | "alive" | "suspect" | "away" | "left" | "revoked";
   state_seconds?: number;

@@ -64,6 +64,9 @@ enum FleetSchemas {
                 ],
                 optional: unsent.merging([
                     "state_seconds": .real("Seconds in that state."),
+                    "interface": .text("This server's interface, for a link on a LAN."),
+                    "carrier": .text("The server of another site through which the link runs."),
+                    "carries": .texts("For this server, the sites that it carries to the centre."),
                     "rtt_seconds": .real("The round-trip time."),
                     "behind": .count("User records that it lacks and this server has."),
                     "behind_seconds": .real("The age of that figure."),

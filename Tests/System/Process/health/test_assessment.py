@@ -79,7 +79,8 @@ class Content(Case):
         self.wait_for(self.centre, "content status", ExitCode.SUCCESS, "ready")
         shop.stop()
         self.publish("new")
-        self.wait_for(self.centre, "content status", ExitCode.DEGRADED, "s1/a is behind with web")
+        unknown = "what it serves now is unknown; it last reported 1.2"
+        self.wait_for(self.centre, "content status", ExitCode.DEGRADED, unknown)
         self.assertEqual(peers(self.centre)["s1/a"]["content"], "0/1")
 
         self.centre.ctl("revoke", "s1/a", "--keys=keys", "--confirm=a", "--erase")

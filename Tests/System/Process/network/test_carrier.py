@@ -32,7 +32,8 @@ class Airport:
         return {peer["node"]: peer["path"][4:] for peer in peers if peer.get("path", "")[:3] in ("lan", "wan")}
 
     def carrier(self):
-        carried = [address for address in self.links("centre").values() if address.startswith("via ")]
+        peers = json.loads(self.lab.ctl("centre", "peers", "-o", "json").stdout)["peers"]
+        carried = [peer["carrier"] for peer in peers if "carrier" in peer]
         return carried[0].split("/")[1] if carried else None
 
     def bytes_on_line(self, number):
