@@ -53,7 +53,7 @@ final class HoleMonitor: Sendable {
             let omitted: SequenceSet = holes.omitted(
                 from: log, of: try origin(of: log, departed: evidence.departed),
                 witnesses: evidence.witnesses(of: log.scope, needsBarriers: true),
-                relays: evidence.relays(to: log.author.node))
+                relays: evidence.relays(to: log.author.node, now: now))
             if !omitted.ranges.isEmpty { try writer.purges.closeHoles(omitted, of: log) }
         }
     }

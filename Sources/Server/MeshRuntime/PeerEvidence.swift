@@ -9,6 +9,9 @@ internal import MeshTrust
 
 /// A copy of the engine's links and inclusions, for use on another thread.
 struct PeerEvidence: Sendable {
+    /// In two anti-entropy rounds, a relay passes on what a returning server alone had.
+    private static let relayTime: Duration = .seconds(30)
+
     private let peers: [PeerStatus]
     private let inclusions: Inclusions
     private let membership: Membership
@@ -48,19 +51,22 @@ struct PeerEvidence: Sendable {
 
     /// The neighbours through which an author's records arrive now, if the topology gives this
     /// server no link with the author or with its site.
-    func relays(to author: NodeID) -> Set<NodeID> {
+    func relays(to author: NodeID, now: Instant) -> Set<NodeID> {
+        func isSteady(_ member: Member) -> Bool {
+            member.state == .alive && now.since(member.since) >= Self.relayTime
+        }
         guard let member = membership.member(author) else { return [] }
         let linked: [Certificate] = peers.map(\.certificate).filter {
             $0.ticket.site == member.site
         }
         if member.site == membership.identity.site {
             let isBeyondOverlay: Bool =
-                member.state == .alive && !member.isLinked && !membership.isOverlayNeighbour(author)
+                isSteady(member) && !member.isLinked && !membership.isOverlayNeighbour(author)
             return isBeyondOverlay ? Set(linked.map(\.node)) : []
         }
         guard linked.isEmpty else { return [] }
         let site: [Member] = membership.members.filter { $0.site == member.site }
-        return Set(site.filter { $0.state == .alive }.flatMap(\.reachableVia))
+        return Set(site.filter(isSteady).flatMap(\.reachableVia))
     }
 
     private static func hasBarriers(_ peer: PeerStatus) -> Bool {

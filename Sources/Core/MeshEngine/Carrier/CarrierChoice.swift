@@ -9,8 +9,9 @@ internal import MeshTrust
 /// A carried server announces no uplink, so all servers of its site keep dialling the centre. It
 /// still outranks those whose dials fail, and thus is their gateway until one of them succeeds.
 struct CarrierChoice {
-    /// The site's own line gets this long to work.
-    private static let startDelay: Duration = .seconds(3)
+    /// The site's own line gets this long to work. It is less than `Uplink` allows a gateway, or
+    /// the role would pass through every server of the site before one opens a tunnel.
+    private static let startDelay: Duration = .seconds(2)
     /// A neighbour that becomes the gateway gets this long to link, so that it leaves no gap.
     private static let stopDelay: Duration = .seconds(5)
     private static let pauseMax: Duration = .seconds(8)

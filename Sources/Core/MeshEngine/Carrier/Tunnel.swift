@@ -4,7 +4,7 @@ package import MeshTrust
 
 /// Names a *tunnel*, a byte stream inside a link, on one of the links that it crosses.
 package struct TunnelID: Hashable, Comparable, Sendable {
-    let link: LinkID
+    package let link: LinkID
     /// The end that opens a tunnel chooses its number.
     let number: UInt64
     /// Whether this server has opened it.

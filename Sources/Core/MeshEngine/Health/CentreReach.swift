@@ -30,6 +30,16 @@ package enum CentreReach: Hashable, Sendable {
 }
 
 extension CentreReach {
+    /// Whether a neighbour has a link with the centre, on its own line or through a carrier.
+    static func isRoute(_ neighbour: NodeID, in membership: Membership) -> Bool {
+        if membership.claimsUplink(neighbour) { return true }
+        return neighbour == membership.gateway && !membership.identity.isCentral
+            && membership.member(neighbour)?.presence?.wan == .untried
+            && membership.byNode.values.contains {
+                $0.isCentral && $0.reachableVia.contains(neighbour)
+            }
+    }
+
     /// The only place that decides whether the centre is reachable.
     ///
     /// - Parameter overdue: the linked peers that leave a ping unanswered.

@@ -32,7 +32,9 @@ struct RightsRoutes {
         if source?.isCentral == true { return [] }
         let centres: [Link] = others(\.isCentral)
         if links.own.ticket.isCentral || !centres.isEmpty { return centres }
-        let gateways: [Link] = others { $0.isSameSite && membership.claimsUplink($0.node) }
+        let gateways: [Link] = others {
+            $0.isSameSite && CentreReach.isRoute($0.node, in: membership)
+        }
         return gateways.isEmpty && membership.isLargeSite ? others(\.isSameSite) : gateways
     }
 

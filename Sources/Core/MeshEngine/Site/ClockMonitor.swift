@@ -102,8 +102,7 @@ struct ClockMonitor {
 
     private static func rank(_ link: Link, _ membership: Membership) -> ClockVerdict.Witness.Rank {
         if link.isCentral { return .central }
-        let isRelay: Bool =
-            link.isSameSite && membership.member(link.node)?.presence?.wan == .linked
+        let isRelay: Bool = link.isSameSite && CentreReach.isRoute(link.node, in: membership)
         return isRelay ? .relay : .other
     }
 }

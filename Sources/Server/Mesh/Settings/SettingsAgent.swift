@@ -157,7 +157,9 @@ struct SettingsAgent: Sendable {
             .neighbour: neighbours.contains(where: \.isLinked),
             .wan: facts.isCentral
                 ? remote.contains { $0.state == .alive } : snapshot.centre == .reachable,
-            .uplink: remote.contains(where: \.isLinked),
+            .uplink: snapshot.peers.contains {
+                $0.certificate.ticket.isCentral && $0.origin.carrier == nil
+            },
         ]
         facts.met = Set(conditions.filter(\.value).keys)
         for member in neighbours where member.isLinked || member.state != .away {

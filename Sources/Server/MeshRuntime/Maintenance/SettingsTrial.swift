@@ -18,7 +18,7 @@ package struct SettingsTrial: Codable, Equatable, Sendable {
         case listening, ready, urls, neighbour
         /// A shop reaches the centre, or the centre reaches a shop.
         case wan
-        /// The server has its own link to the centre. The gateway's link would hide a wrong proxy.
+        /// The server has its own link to the centre. Any other path would hide a wrong proxy.
         case uplink
 
         fileprivate var failure: SettingsFailure {

@@ -56,9 +56,14 @@ def airport():
 class TestPaths:
     def test_a_shop_without_its_line_sells_through_its_neighbour_and_returns(self, airport):
         lab = airport.lab
+        airport.define("vouchers", "--audience", "all", "--writers", "any", "--merge", "counter")
+        lab.exec("centre", "meshctl", "increment", "vouchers", "gift", 100)
         lab.run("wan", "cut", "s1")
         assert airport.sell("s1-1", "a") in CONFIRMED
         assert airport.sell("s1-2", "b") in CONFIRMED
+        # Each server needs the rights that only the centre holds.
+        for node in ("s1-1", "s1-2"):
+            lab.exec(node, "meshctl", "increment", "vouchers", "gift", -50, "--floor")
         carrier = airport.carrier()
         assert "orders@site/s1" not in lab.ctl(carrier, "digest").stdout
 
