@@ -665,8 +665,7 @@ extension Engine {
     /// The name of a limit that is exceeded, which is a bug; nil if all limits hold.
     package var brokenLimit: String? {
         if links.isOverLimit || enrolment.isOverLimit { return "links" }
-        if replicator.sender.isOverLimit { return "streams" }
-        if replicator.receiver.isOverLimit { return "bytes" }
+        if let limit = replicator.brokenLimit { return limit }
         return credentials.isOverLimit ? "certificates" : nil
     }
 

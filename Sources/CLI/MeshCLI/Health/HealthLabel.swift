@@ -54,7 +54,7 @@ struct HealthLabel {
             return health?.state == .ok ? healthy : unknown
         }
         let codes: Set<String> = Set(health.issues.map(\.code))
-        if health.issues.first?.code == "line_down" { return lineDown }
+        if codes == ["line_down"] { return lineDown }
         if codes.contains("disk_full") { return HealthLabel("Disk full", .bad) }
         let style: Terminal.Style = codes.isDisjoint(with: outages) ? .warning : .bad
         let fault: (key: String, value: String)? = faults.first { health.checks[$0.key] == .issues }

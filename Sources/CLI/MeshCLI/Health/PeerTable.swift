@@ -49,12 +49,6 @@ struct PeerTable {
             ("CLOCK", { Console.offset($0.clockOffsetSeconds) }),
             ("DISK-FREE", { $0.diskFreeBytes.map { Console.size($0) } ?? "-" }),
             ("LAST-REPORT", { Console.age($0.reportSeconds) }), ("ID", { $0.id }),
-            ("LAST-ROUND", { $0.lastRound ?? "-" }),
-            (
-                "REPAIRED",
-                { $0.repaired == nil ? "-" : Console.behind($0.repaired, $0.repairedSeconds) }
-            ),
-            ("INTERFACE", { $0.interface ?? "-" }),
         ]
         return output.output == .wide ? columns + wide : columns
     }
@@ -67,7 +61,11 @@ struct PeerTable {
         ]
         if output.output == .wide {
             let covered: [String] = columns.map(\.title) + ["NODE", "SITE", "STATE"]
-            return columns + pipedColumns.filter { !covered.contains($0.title) }
+            let link: [Column] = [
+                ("INTERFACE", { $0.interface ?? "-" }), ("LAST-ROUND", { $0.lastRound ?? "-" }),
+                ("REPAIRED", Self.repaired),
+            ]
+            return columns + pipedColumns.filter { !covered.contains($0.title) } + link
         }
         if peers.contains(where: { $0.content != nil }) {
             columns.append(("CONTENT", { $0.content ?? "-" }))
@@ -114,6 +112,10 @@ struct PeerTable {
         let isRelayed: Bool = peer.path.hasPrefix("via ") && peer.carrier == nil
         guard let seconds = peer.lastSyncSeconds, !isRelayed else { return "-" }
         return "\(Console.age(max(1, seconds))) ago"
+    }
+
+    private static func repaired(_ peer: PeerView) -> String {
+        peer.repaired.map { Console.behind($0, peer.repairedSeconds) } ?? "-"
     }
 
     private static func behind(_ peer: PeerView) -> String {

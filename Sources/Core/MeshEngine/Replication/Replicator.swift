@@ -43,6 +43,11 @@ struct Replicator {
         losingCommits = LosingCommitSender(limits: limits, tuning: tuning)
     }
 
+    var brokenLimit: String? {
+        if sender.isOverLimit { return "streams" }
+        return receiver.isOverLimit ? "bytes" : nil
+    }
+
     func isSyncing(_ id: LinkID) -> Bool { antiEntropy.isInRound(id) || !sender.isDrained(id) }
 
     func isIdleAfterRound(_ id: LinkID) -> Bool {
@@ -232,10 +237,10 @@ struct Replicator {
         _ request: IngestRequest, outcome: IngestOutcome, from id: LinkID, links: LinkTable,
         isLargeSite: Bool, credentials: inout CredentialExchange, now: Instant, _ out: inout Output
     ) -> Bool {
-        let message: CommitsMessage = request.message
         if outcome.madeProgress, !antiEntropy.hasFinishedRound(id), let link = links[id] {
             recorder.stored(request, records: outcome.stored, from: link)
         }
+        let message: CommitsMessage = request.message
         // Other commits may wait for records of this author that will never arrive. Signed headers,
         // or a summary that replaces the author's old logs, let them proceed.
         if let end = outcome.signedThrough {

@@ -18,6 +18,18 @@ package struct SyncMessage: Hashable, Sendable {
         return writer.bytes
     }
 
+    /// The scopes that it lists or refers to, in ascending order.
+    func scopes(numbered scopesByNumber: [Scope]) -> [Scope] {
+        var scopes: Set<Scope> = []
+        for part in parts {
+            if case .scopes(let added) = part { scopes.formUnion(added.map(\.scope)) }
+            if let number = part.scopeNumber, number < scopesByNumber.count {
+                scopes.insert(scopesByNumber[number])
+            }
+        }
+        return scopes.sorted()
+    }
+
     /// Decodes a message; every list is checked against its limit before it is allocated.
     package init(decoding bytes: [UInt8]) throws(WireError) {
         guard bytes.count <= SyncSpecification.turnBytesMax else {

@@ -128,24 +128,14 @@ package struct SyncSession: Sendable {
         outcome.subsetCount = subset.count
         outcome.scopeCount = max(ownScopeCount, scopesByNumber.count(where: mayShare))
         if messagesReceived == (role == .initiator ? 1 : 2) {
-            outcome.differingScopes = scopes(in: role == .initiator ? outcome.reply : message)
+            // The initiator's second message mentions the scopes that differ.
+            let second: SyncMessage = role == .initiator ? outcome.reply : message
+            outcome.differingScopes = second.scopes(numbered: scopesByNumber).filter(mayShare)
         }
         outcome.scopeAgreement = ScopeAgreement(
             message, in: self, isInSync: outcome.isInSync, scopesByNumber: scopesByNumber,
             isCompared: { [mayShare, subset] in mayShare($0) && subset.contains($0) })
         return outcome
-    }
-
-    /// The shared scopes that a message mentions. The initiator's second has those that differ.
-    private func scopes(in message: SyncMessage) -> [Scope] {
-        var scopes: Set<Scope> = []
-        for part in message.parts {
-            if case .scopes(let added) = part { scopes.formUnion(added.map(\.scope)) }
-            if let number = part.scopeNumber, number < scopesByNumber.count {
-                scopes.insert(scopesByNumber[number])
-            }
-        }
-        return scopes.filter(mayShare).sorted()
     }
 
     private func scopes(_ index: some RecordIndex) throws -> [Scope] {

@@ -32,6 +32,8 @@ final class ActivityLog: Sendable {
     }
 
     func add(_ event: EventsView.Event) {
+        // Busy links repair often, which would displace the events that staff need.
+        if event.code == LogCode.syncRepaired.rawValue { return }
         if event.code == LogCode.operatorAction.rawValue {
             actions.withLock { $0.append(event, keeping: Self.eventsMax) }
         } else {

@@ -44,7 +44,10 @@ package struct SyncService: Sendable {
         let verdicts = Dictionary(state.peers.map { ($0.certificate.node, $0.verdict) }) { $1 }
         let peers: [SyncView.Peer] = state.syncHistories.compactMap { node, history in
             let repairs: [SyncReport] = history.repairs(now: state.at)
-            let isUnreachable: Bool = [.suspect, .away].contains(state.members[node]?.state)
+            // A server of another site sends no reports here, and needs no link.
+            let isUnreachable: Bool =
+                state.reports.all[node] != nil
+                && [.suspect, .away].contains(state.members[node]?.state)
             let wasJustRepaired: Bool = repairs.contains {
                 state.at.since($0.at) < SyncHistory.healingLifetime
             }

@@ -48,7 +48,7 @@ function pathLabel({ path, carrier, interface: name }) {
 /** @typedef {{from: string, name: string, state: [Tone, string]}} SideLink */
 
 /**
- * This server's links with other sites than the centre.
+ * This server's links with other sites than the centre, one for each site.
  * @param {Peer[]} peers @returns {SideLink[]}
  */
 export function sideLinks(peers) {
@@ -56,6 +56,7 @@ export function sideLinks(peers) {
   if (!own) return [];
   return peers
     .filter(({ site, role }) => site !== own.site && role === "edge")
+    .filter(({ site }, index, all) => site !== all[index - 1]?.site)
     .map((peer) => {
       const label = own.carries?.includes(peer.site) ? "Carried" : (pathLabel(peer) ?? "");
       return { from: own.node, name: peer.site, state: peer.state === "alive" ? ["ok", label] : condition(peer) };

@@ -4,6 +4,9 @@
 import json
 import signal
 
+from harness import eventually
+
+from ..command_line.test_terminal import screen
 from ..tooling.node import problem, refusal
 from .test_central_view import assert_every_view_shows
 
@@ -36,7 +39,7 @@ def test_both_ends_report_a_healing_after_it_has_happened(centre):
         sizes.add((prices["records"]["bytes"], peer["repairs"][-1]["digest_bytes"]))
     assert len(sizes) == 1
     assert "prices@all: 3 records received, 0 sent" in shop.ctl("sync").stdout
-    shop.wait_for_output("peers -o wide", "in_sync")
+    eventually(lambda: "in_sync" in screen(shop, "peers -o wide"), "the last round in peers")
 
     centre.process.send_signal(signal.SIGSTOP)
     try:
