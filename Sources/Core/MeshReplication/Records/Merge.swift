@@ -68,16 +68,16 @@ package struct Version: Hashable, Sendable {
             && !(other.mayReplace(self) && other.hasSeen(self, generations))
     }
 
+    private func hasSeen(_ other: Version, _ generations: ScopeGenerations) -> Bool {
+        generations.precedes(other.dot, dot) || context.covers(other.dot, generations: generations)
+    }
+
     /// Whether this version has seen all that another had, as an honest successor with an
     /// untruncated context has. Otherwise the live versions depend on the order of arrival.
     package func coversContext(of other: Version, generations: ScopeGenerations) -> Bool {
         other.context.dots.allSatisfy {
             generations.precedes($0, dot) || context.covers($0, generations: generations)
         }
-    }
-
-    private func hasSeen(_ other: Version, _ generations: ScopeGenerations) -> Bool {
-        generations.precedes(other.dot, dot) || context.covers(other.dot, generations: generations)
     }
 
     /// Whether the merge kind allows this version to replace another one that its writer has seen.
