@@ -62,7 +62,11 @@ final class HoleMonitor: Sendable {
         try store.read { snapshot in
             var holes: [LogName: SequenceSet] = [:]
             for scope in try snapshot.scopes() where try snapshot.lostRecordCount(in: scope) > 0 {
-                for (log, head) in try snapshot.heads(in: scope, limit: .max) where !head.isIntact {
+                // The heads omit a summarised log that has no live record left.
+                let damaged: [Author] = try snapshot.heads(in: scope, limit: .max)
+                    .filter { !$0.head.isIntact }.map(\.log.author)
+                for author in try Set(damaged).union(snapshot.summarisedLogs(in: scope).keys) {
+                    let log = LogName(scope: scope, author: author)
                     let absent: [UInt64] = try snapshot.holes(in: log, limit: Self.holesPerLog)
                     if !absent.isEmpty { holes[log] = SequenceSet(absent.map { $0...$0 }) }
                 }

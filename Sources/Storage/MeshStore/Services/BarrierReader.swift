@@ -19,7 +19,7 @@ package struct BarrierReader: Sendable {
         let isFilled: Bool = store.accessScopes.isFilled(scope)
         let read: StatePage? = try store.read { snapshot in
             let heads = try snapshot.heads(in: scope, limit: .max)
-            let hasHoles: Bool = heads.contains { $0.head.firstCorrupt != nil }
+            let hasHoles: Bool = try snapshot.lostRecordCount(in: scope) > 0
             var page = StatePage(
                 scope: scope, condition: CopyCondition(isFilled: isFilled, hasHoles: hasHoles))
             page.start.revision = try revision(of: scope, in: snapshot)
