@@ -34,7 +34,11 @@ package struct Confirmer: Sendable {
             let dots: [Dot] = Self.dots(of: share)
             // Deleting an unknown key leaves nothing to store, but the addressee may have that key.
             if dots.isEmpty, level != .delivered, !share.contains(where: \.isReplayed) { continue }
-            parts.append(PendingRequest.Part(scope: part.scope, dots: dots))
+            let own: [Author] = dots.map(\.author).filter {
+                $0.node == store.identity.certificate.node
+            }
+            let reliedOn: Set<Author> = Set(own).subtracting(share.compactMap(\.dot?.author))
+            parts.append(PendingRequest.Part(scope: part.scope, dots: dots, reliedOn: reliedOn))
         }
         let pending = PendingRequest(parts: parts, time: scheduler.now)
         self.wait(for: pending, ownCommits: ownCommits, at: level, within: wait, reply: reply)

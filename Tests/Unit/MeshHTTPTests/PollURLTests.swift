@@ -39,6 +39,10 @@ private let at = "at=0101010101010101-ff"
     private static let examples: [(parts: [PendingRequest.Part], text: String)] = [
         ([.init(scope: orders, dots: [dot(7)])], "orders@site%2Fs1/ab-7?ack=central"),
         ([.init(scope: menu, dots: [dot(7, of: 2)])], "menu@all/\(otherNode)-ab-7?ack=central"),
+        (
+            [.init(scope: menu, dots: [dot(7)], reliedOn: [dot(7).author])],
+            "menu@all/\(String(repeating: "01", count: 32))-ab-7?ack=central"
+        ),
         ([.init(scope: menu, dots: [])], "menu@all/0-0?ack=central"),
         (
             [.init(scope: menu, dots: [dot(7), dot(8, of: 2)]), .init(scope: orders, dots: [])],

@@ -11,8 +11,12 @@ package struct PendingRequest: Hashable, Sendable {
         /// Replicas are asked for the whole scope, so these only show whether this server has lost
         /// the request.
         package var dots: [Dot]
+        /// This server's logs on which the request only relied. In its other logs, the last
+        /// version stands for its whole commit.
+        package let reliedOn: Set<Author>
 
-        package init(scope: Scope, dots: [Dot]) {
+        package init(scope: Scope, dots: [Dot], reliedOn: Set<Author> = []) {
+            self.reliedOn = reliedOn
             self.scope = scope
             self.dots = dots
         }

@@ -8,7 +8,8 @@ internal import MeshReplication
 /// Converts between a pending request and the URL at which a client polls it.
 ///
 /// A *place* names a version as `GENERATION-SEQUENCE`, with `NODE-` in front if another server
-/// wrote it. `at` names the server that took the request, and the time on its clock.
+/// wrote it, or if the request only relied on its log. `at` names the server that took the request,
+/// and the time on its clock.
 struct PollURL {
     /// The place of a request that neither wrote nor found a version.
     private static let noPlace: String = "0-0"
@@ -27,9 +28,9 @@ struct PollURL {
             if case .site = $0.scope.audience { true } else { false }
         }
         let parts = owned + request.parts.filter { !owned.contains($0) }
-        let firsts = parts.map { (scope: $0.scope, place: place(of: $0.dots.first)) }
+        let firsts = parts.map { (scope: $0.scope, place: place(of: $0.dots.first, in: $0)) }
         let others = request.parts.flatMap { part in
-            part.dots.dropFirst().map { (scope: part.scope, place: place(of: $0)) }
+            part.dots.dropFirst().map { (scope: part.scope, place: place(of: $0, in: part)) }
         }
         let items = (firsts + others).prefix(max(firsts.count, Self.placesWrittenMax)).map {
             ($0.scope.description.split(separator: "/").joined(separator: "%2F"), $0.place)
@@ -45,9 +46,10 @@ struct PollURL {
         return url
     }
 
-    private func place(of dot: Dot?) -> String {
+    private func place(of dot: Dot?, in part: PendingRequest.Part) -> String {
         guard let dot else { return Self.noPlace }
-        let writer: String = dot.author.node == node ? "" : "\(Hex.encode(dot.author.node.array))-"
+        let isWritten: Bool = dot.author.node == node && !part.reliedOn.contains(dot.author)
+        let writer: String = isWritten ? "" : "\(Hex.encode(dot.author.node.array))-"
         return "\(writer)\(dot.author.generation)-\(dot.sequence)"
     }
 
@@ -64,6 +66,7 @@ struct PollURL {
             items.append((String(fields[0]), String(fields[1])))
         }
         var dots: [Scope: [Dot]] = [:]
+        var reliedOn: [Scope: Set<Author>] = [:]
         for item in items {
             guard let scope = Scope(item.scope) else {
                 throw Problem(.badScope, "'\(item.scope)' is not a scope such as orders@site/s12")
@@ -74,8 +77,13 @@ struct PollURL {
                 throw Problem(.notFound, "this URL lacks 'at'; use the URL that the write returned")
             }
             dots[scope, default: []] += dot.map { [$0] } ?? []
+            if let dot, item.place.hasPrefix(Hex.encode(node.array)) {
+                reliedOn[scope, default: []].insert(dot.author)
+            }
         }
-        let parts = dots.sorted { $0.key < $1.key }.map { PendingRequest.Part(scope: $0, dots: $1) }
+        let parts = dots.sorted { $0.key < $1.key }.map {
+            PendingRequest.Part(scope: $0, dots: $1, reliedOn: reliedOn[$0] ?? [])
+        }
         return PendingRequest(parts: parts, time: try at.map(time))
     }
 

@@ -43,9 +43,8 @@ package struct PendingReader: Sendable {
                 return try dot.sequence <= head.frontier
                     || dot.sequence <= snapshot.summarisedLogs(in: part.scope)[dot.author] ?? 0
             }
-            // This server's last version stands for its whole commit.
             let range: ClosedRange<UInt64>? =
-                isOwn && isLast
+                isOwn && isLast && !part.reliedOn.contains(dot.author)
                 ? try snapshot.commit(of: log, containing: dot.sequence)?.header.range
                 : dot.sequence...dot.sequence
             return try range.map { try snapshot.covers($0, of: log, head: head) } ?? false
