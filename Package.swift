@@ -137,6 +137,7 @@ targets += [
     core.library("MeshLink", list(trust, ["CZstd"])),
     core.library("MeshContent", list(trust, ["CZstd"])),
     core.library("MeshReplication", trust),
+    core.library("MeshBundle", records),
     core.library("MeshRules", list(records, ["MeshContent"])),
     core.library("MeshEngine", list(records, protocols)),
     core.library(
@@ -168,12 +169,13 @@ targets += [
 let server = Layer(folder: "Sources/Server")
 targets += [
     server.library("MeshTransport", list(trust, ["MeshLink"], nio("Core", "Posix"))),
-    server.library("MeshRuntime", list(store, protocols, ["MeshEngine", "MeshContent"])),
+    server.library(
+        "MeshRuntime", list(store, protocols, ["MeshEngine", "MeshContent", "MeshBundle"])),
     server.library(
         "Mesh",
         list(
             store, protocols,
-            ["MeshEngine", "MeshHealth", "MeshContent", "MeshQuery", "MeshBackup"],
+            ["MeshEngine", "MeshHealth", "MeshContent", "MeshQuery", "MeshBackup", "MeshBundle"],
             ["MeshSQLite", "MeshIndex", "MeshContentStore", "MeshIdentity"],
             ["MeshAPI", "MeshRuntime", "MeshTransport", "MeshProcess"], basics, logging,
             nio("Core", "Posix"))),
@@ -240,7 +242,8 @@ let node: Needs = list(
 targets += [
     simulation.library("MeshOracle"),
     simulation.library(
-        "MeshSimulator", list(node, ["MeshOracle", "Mesh", "MeshContentStore"], sqlite, logging)),
+        "MeshSimulator",
+        list(node, ["MeshOracle", "Mesh", "MeshContentStore", "MeshBundle"], sqlite, logging)),
     simulation.program("meshsim", list(["MeshSimulator", "MeshOracle", "MeshCrypto"], arguments)),
     support.library("MeshTesting", list(store, ["MeshContent", "MeshSQLite"], sqlite)),
     support.program("tls-tests", ["MeshX509"]),
@@ -275,7 +278,8 @@ targets += [
         "MeshRulesTests",
         list(fixtures, ["MeshSQLite", "MeshOracle", "MeshIndex", "MeshQuery", "MeshPostgres"])),
     unit.tests("MeshEngineTests", list(fixtures, protocols, ["MeshEngine", "MeshHealth"])),
-    unit.tests("MeshRuntimeTests", list(fixtures, protocols, ["MeshEngine", "MeshRuntime"])),
+    unit.tests(
+        "MeshRuntimeTests", list(fixtures, protocols, ["MeshBundle", "MeshEngine", "MeshRuntime"])),
     unit.tests("MeshSimulatorTests", list(crypto, ["MeshOracle", "MeshSimulator", "MeshTesting"])),
     unit.tests(
         "MeshHTTPTests",
@@ -289,7 +293,7 @@ targets += [
         "MeshTransportTests",
         list(fixtures, ["MeshLink", "MeshTransport", "Mesh"], logging, nio("Core", "Posix"))),
     unit.tests(
-        "VectorTests", list(fixtures, protocols, ["MeshContent", "MeshAPI", "Mesh"]),
+        "VectorTests", list(fixtures, protocols, ["MeshBundle", "MeshContent", "MeshAPI", "Mesh"]),
         exclude: ["Vectors"]),
 ]
 

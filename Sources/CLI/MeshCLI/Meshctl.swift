@@ -64,7 +64,8 @@ struct Meshctl: AsyncParsableCommand {
             CommandGroup(
                 name: "Maintenance",
                 subcommands: [
-                    Sync.self, Replace.self, Leave.self, SiteCommand.self, Migrate.self,
+                    Sync.self, BundleCommand.self, Replace.self, Leave.self, SiteCommand.self,
+                    Migrate.self,
                     Downgrade.self,
                 ]),
             CommandGroup(name: "Backup", subcommands: [BackupCommand.self, RestoreCommand.self]),

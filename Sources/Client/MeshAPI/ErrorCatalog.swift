@@ -167,6 +167,10 @@ enum ErrorCatalog {
         .revocationRefused: Entry(
             422, "Revocation refused", meaning: "The server could not verify the signed revocation."
         ),
+        .bundleRefused: Entry(
+            422, "Bundle refused",
+            meaning: "The bundle is truncated, altered, for another site, or from a revoked server."
+        ),
         .rootRefused: Entry(
             422, "Root document refused",
             meaning: "The server could not verify the root document."),

@@ -98,6 +98,7 @@ public enum ErrorCode: String, CaseIterable, Sendable {
     case approvalRefused = "approval_refused"
     case revocationRefused = "revocation_refused"
     case rootRefused = "root_refused"
+    case bundleRefused = "bundle_refused"
     case fleetChangeRefused = "fleet_change_refused"
     case secretRefused = "secret_refused"
     case unlockRefused = "unlock_refused"

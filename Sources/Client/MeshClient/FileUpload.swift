@@ -13,6 +13,7 @@ struct FileUpload: Sendable {
     private static let pieceBytes: Int = 256 << 10
 
     let size: Int
+    var didRead: (@Sendable (Int) -> Void)?
     private let path: String
     private let file: SystemFile
 
@@ -29,6 +30,7 @@ struct FileUpload: Sendable {
         do {
             let bytes: [UInt8] = try file.read(
                 upTo: min(Self.pieceBytes, size - offset), at: offset)
+            didRead?(bytes.count)
             guard bytes.isEmpty else { return bytes }
             throw ClientError.unexpected("cannot read \(path): it shrank during the upload")
         } catch let error as SystemError { throw ClientError.unexpected("cannot read \(error)") }

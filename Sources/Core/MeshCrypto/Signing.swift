@@ -37,6 +37,8 @@ package enum SigningContext: String, CaseIterable, Sendable {
     case endorsement = "MESH1 endorse"
     /// A server's signature of a delegated API token.
     case delegation = "MESH1 delegate"
+    /// A server's signature of a bundle that it writes, up to one of its parts.
+    case bundle = "MESH1 bundle"
 
     package var label: [UInt8] {
         var label = [UInt8](repeating: 0, count: 32)

@@ -31,6 +31,8 @@ package struct Ticket: Hashable, Sendable {
     /// Present exactly if the node is a central server whose grants cover only a range of sites.
     package let shard: ShardRole?
 
+    package var fullName: String { "\(site)/\(node)" }
+
     /// The caller has validated the names and counts.
     package init(
         key: Bytes32, serial: [UInt8], site: String, node: String, isCentral: Bool,

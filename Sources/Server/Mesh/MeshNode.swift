@@ -29,6 +29,7 @@ public final class MeshNode: Sendable {
     package let namespaces: Namespaces
     package let trust: TrustService
     package let backups: BackupService
+    package let bundles: BundleService
     package let content: ContentService
     package let siteDirectory: SiteDirectory
     package let erasures: ErasureService
@@ -70,6 +71,9 @@ public final class MeshNode: Sendable {
             storage: parts.storage, store: store.reader, configuration: configuration,
             logger: parts.logger, clock: clock)
         content = ContentService(queue: parts.content)
+        bundles = BundleService(
+            store: store.reader, runtime: parts.runtime, content: content, logger: parts.logger,
+            clock: clock)
         siteDirectory = SiteDirectory(writer: store.writer, engine: engine)
         erasures = ErasureService(writer: store.writer, sources: parts.sources, shards: shards)
         staleSites = StaleSiteMonitor(sources: fleet.sources, shards: shards)

@@ -19,7 +19,7 @@ final class Resources: Sendable {
         ActivityResource.routes, TLSResource.routes, RightsResource.routes, FileResource.routes,
         ReleaseFilesResource.routes, ContentPassResource.routes, IncidentResource.routes,
         DiscardResource.routes, TurnResource.routes,
-        PairingResource.routes, InquiryResource.routes,
+        PairingResource.routes, InquiryResource.routes, BundleResource.routes,
     ]
 
     private let node: MeshNode
@@ -88,6 +88,7 @@ final class Resources: Sendable {
     var inquiries: InquiryResource { InquiryResource(remote: node.inquiries) }
     var incidents: IncidentService { node.records.incidents }
     var backups: BackupResource { BackupResource(service: node.backups) }
+    var bundles: BundleResource { BundleResource(service: node.bundles) }
     var tls: TLSResource { TLSResource(directory: node.tlsDirectory) }
     var metrics: MetricsResource {
         MetricsResource(fleet: node.fleet, queries: node.queries, meter: meter)

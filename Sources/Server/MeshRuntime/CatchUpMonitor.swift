@@ -49,6 +49,7 @@ final class CatchUpMonitor: Sendable {
     private let savedMarker: Mutex<[UInt8]?> = Mutex([])
     private let saving: Mutex<Void> = Mutex(())
     private let isFinished: Atomic<Bool> = Atomic(false)
+    private let includesCentre: Atomic<Bool> = Atomic(false)
     private let ticks: Atomic<Int> = Atomic(0)
 
     private var counterState: CounterCatchUpMarker { CounterCatchUpMarker(store) }
@@ -111,6 +112,22 @@ final class CatchUpMonitor: Sendable {
         store.report(operation: "track the database's catch-up with peers", error: error)
     }
 
+    /// Lets the next pass end a first fill, because a bundle has proved that this database covers
+    /// every record that a filled central server had for it.
+    ///
+    /// The bundle may be old, so it confirms counters only if no past decrement can be missing.
+    func includeCentre() throws {
+        // The engine may not have seen the bundle's certificates yet.
+        let servers: [Certificate] = try store.certificates.latest().filter {
+            $0.ticket.site == store.site
+        }
+        let names = Set(servers.filter { !store.revoked.contains($0) }.map(\.ticket.node))
+        if store.rights.directory.hasNoHistory, names.count == servers.count {
+            store.rights.markCaughtUp(nil)
+        }
+        includesCentre.store(true, ordering: .relaxed)
+    }
+
     /// Returns a *pass*, a blocking job that checks and saves the progress; nil if none is due.
     func nextPass(of engine: Engine) -> (@Sendable () -> Void)? {
         let tick: Int = ticks.wrappingAdd(1, ordering: .relaxed).oldValue
@@ -157,7 +174,7 @@ final class CatchUpMonitor: Sendable {
     /// Ends the wait for records if `evidence` allows it, and returns the scopes still awaited.
     private func advance(with evidence: PeerEvidence) throws -> [Scope: Instant] {
         let survey: CatchUp.Survey = try makeSurvey(evidence)
-        guard scopes.advance(survey) else {
+        guard scopes.advance(survey) || includesCentre.load(ordering: .relaxed) else {
             // An earlier release proves nothing by a round from before there were policies.
             let since: Instant? = evidence.hasOlderPeer ? survey.policiesSince : nil
             return survey.witnesses.mapValues { _ in since ?? Instant(nanoseconds: 0) }

@@ -116,6 +116,12 @@ package final class NodeRuntime: Sendable {
             rebalancer: rebalancer, catchUp: catchUpMonitor, handover: handover)
     }
 
+    package func makeBundleImporter() -> BundleImporter {
+        BundleImporter(
+            writer: store.writer, scheduler: scheduler, catchUp: catchUpMonitor,
+            rebalancer: rebalancer)
+    }
+
     /// Advances the timers of the store and the engine.
     ///
     /// - Parameter wall: the system clock, in milliseconds since 1970.

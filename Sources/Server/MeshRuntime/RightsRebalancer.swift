@@ -61,6 +61,11 @@ final class RightsRebalancer: Sendable {
         }
     }
 
+    /// A site that is known only from its bundles is never seen alive, but needs its rights too.
+    func scan(site: String, now: Instant) {
+        state.withLock { $0.dueBySite[site] = now.advanced(by: Self.scanDelay) }
+    }
+
     /// Returns the next blocking step, if one is due.
     func nextPass(now: Instant) -> (@Sendable () -> Void)? {
         let isDue: Bool = state.withLock { state in

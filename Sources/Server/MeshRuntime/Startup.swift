@@ -66,17 +66,21 @@ struct Startup {
         return [.rightsChanged(.starting(true))]
     }
 
+    func siteLogs() throws -> [(log: LogName, frontier: UInt64)] {
+        let siteNodes = Set(
+            try store.certificates.latest().filter { $0.ticket.site == store.site }.map(\.node))
+        return try store.logs.userLogs { siteNodes.contains($0) }
+    }
+
     /// Returns this site's logs, each with the position that a central server has confirmed. Unsent
     /// records are counted from the logs themselves, so a crash cannot hide any.
-    private func loadConfirmations() throws -> [StoredDelivery] {
+    func loadConfirmations() throws -> [StoredDelivery] {
         let ticket: Ticket = store.identity.certificate.ticket
         guard !ticket.isCentral else { return [] }
-        let siteNodes = Set(
-            try store.certificates.latest().filter { $0.ticket.site == ticket.site }.map(\.node))
         let confirmed: [LogName: UInt64] =
             store.attempt("load the centre's confirmations", store.deliveries.all) ?? [:]
         let now: UInt64 = store.nowMs
-        let logs = try store.logs.userLogs { siteNodes.contains($0) }
+        let logs = try siteLogs()
         // A log is "spent" if the store no longer has it.
         store.attempt("delete the confirmations of spent logs") {
             try store.deliveries.remove(Set(confirmed.keys).subtracting(logs.map(\.log)))

@@ -238,7 +238,7 @@ struct StreamReader {
         try snapshot.evidence(of: log).map { headerOnly(log, $0.header, signature: $0.signature) }
     }
 
-    private func headerOnly(
+    func headerOnly(
         _ log: LogName, _ header: CommitHeader, signature: Signature
     ) -> CommitsMessage {
         standaloneMessage(log, emptyCommit(header, signature: signature))
@@ -300,7 +300,7 @@ struct StreamReader {
         return chunk
     }
 
-    private func dependencies(of message: CommitsMessage) -> [Dot] {
+    func dependencies(of message: CommitsMessage) -> [Dot] {
         message.commits.flatMap { commit in
             commit.header.inheritedEnds
                 + commit.records.flatMap { (try? Record(decoding: $0))?.context.dots ?? [] }

@@ -30,6 +30,8 @@ package enum LocalStateKind: String, CaseIterable, Sendable {
     case expiry
     /// Detects a restored or copied database, which may lack decrements of bounded counters.
     case copy
+    /// What another site held when it wrote the bundle that was last imported here.
+    case bundle
 }
 
 package typealias LocalStateRow = (name: [UInt8], value: [UInt8])

@@ -17,7 +17,7 @@ extension NodeClient {
             if case .split(let served) = RootComparison(root, $0) {
                 throw Failure(RootComparison.splitProblem(root, served))
             }
-            return $0.version >= root.version
+            return $0.version >= root.version && ($0.isWhole || !root.hasAllowlist)
         }
         Console.report(
             response.isNew == true

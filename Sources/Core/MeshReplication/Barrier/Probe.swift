@@ -41,7 +41,7 @@ package struct ScopeListing: Hashable, Sendable {
 
     package var id: Digest { Blake2b.hash(encoded) }
 
-    var encoded: [UInt8] {
+    package var encoded: [UInt8] {
         var writer = WireWriter(reserving: 256)
         writer.u64(nonce)
         writer.scope(scope)
@@ -56,7 +56,7 @@ package struct ScopeListing: Hashable, Sendable {
         return writer.bytes
     }
 
-    init(from reader: inout WireReader) throws(WireError) {
+    package init(from reader: inout WireReader) throws(WireError) {
         nonce = try reader.u64()
         scope = try reader.scope()
         if try reader.flag("has root") { root = try reader.bytes32() as Digest }

@@ -70,6 +70,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case erasureDelayed = "erasure_delayed"
     case backupSent = "backup_sent"
     case backupFailed = "backup_failed"
+    case bundleFailed = "bundle_failed"
     case databaseUnavailable = "database_unavailable"
     case databaseAvailable = "database_available"
     case leaseLost = "lease_lost"
@@ -123,7 +124,7 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .retentionFailed, .expiryFailed, .diskFailed, .diskStalled, .diskReadOnly, .diskFull,
             .diskRecovered, .databaseCorrupt, .databaseRebuilt, .localStateCorrupt, .writesLost,
             .retryUnverified, .housekeepingFailed, .storeOperationFailed, .writtenTwice,
-            .folderUnused, .erasureDone, .erasureDelayed, .backupSent, .backupFailed,
+            .folderUnused, .erasureDone, .erasureDelayed, .backupSent, .backupFailed, .bundleFailed,
             .databaseUnavailable, .databaseAvailable, .leaseLost, .standby, .storeMissing,
             .storeRemoved:
             .records
@@ -157,6 +158,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .warning
         case .seedWrong, .fleetNotSaved, .addressFailed, .rootNotKept, .secretNotKept,
             .approvalNotKept, .keySlotNotKept, .diskFull, .databaseCorrupt, .backupFailed,
+            .bundleFailed,
             .databaseUnavailable, .leaseLost, .storeMissing, .contentUnreadable, .contentChanged,
             .contentRefused, .probeNotRun, .probeFailed, .certificateUnread, .settingsWrong:
             .error

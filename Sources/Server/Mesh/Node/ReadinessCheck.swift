@@ -41,7 +41,7 @@ struct ReadinessCheck: Sendable {
         guard firstFill.isOver else {
             return firstFill.hasMetCentre || store.identity.certificate.ticket.isCentral
                 ? "the server is still receiving its records for the first time"
-                : "the server has never reached the centre"
+                : "the server has never reached the centre; connect it, or see 'meshctl help bundle'"
         }
         guard store.accessScopes.mayAcceptTokens(uptime: clock.uptime) else {
             return "the server is still catching up on tokens and revocations"

@@ -54,7 +54,3 @@ final class ServerNames: Sendable {
         store.attempt("read a certificate") { try store.certificates.latest(of: node) }??.ticket
     }
 }
-
-extension Ticket {
-    var fullName: String { "\(site)/\(node)" }
-}

@@ -62,8 +62,11 @@ package struct RepairGate: Sendable {
             return "this server is still receiving \(subject) for the first time"
         }
         let isCentral: Bool = store.identity.certificate.ticket.isCentral
-        let source: String = isCentral ? "another server" : "the centre"
-        return "this server has never reached \(source), and may lack \(subject)"
+        if isCentral {
+            return "this server has never reached another server, and may lack \(subject)"
+        }
+        return
+            "this server has never reached the centre, and may lack \(subject); connect it, or see 'meshctl help bundle'"
     }
 
     /// Nil once the scope is filled. Ask before a read, because the fill may end during it.

@@ -8,15 +8,16 @@ final class ProgressBar: Sendable {
     private static let interval: Duration = .milliseconds(200)
 
     private let label: String
-    private let total: UInt64
+    /// Nil if the size is not known in advance.
+    private let total: UInt64?
     private let isShown: Bool = Console.isErrorTerminal
     private let began: ContinuousClock.Instant = .now
     private let state: Mutex<(bytes: UInt64, drawn: Duration)> = Mutex((0, .zero))
 
-    init(_ label: String, of total: UInt64) {
+    init(_ label: String, of total: UInt64?) {
         self.label = label
         self.total = total
-        if isShown, total > 0 { draw(0, rate: nil) }
+        if isShown, total != 0 { draw(0, rate: nil) }
     }
 
     /// Describes a transfer in at most 64 columns. The rate is in bytes per second.
@@ -47,7 +48,8 @@ final class ProgressBar: Sendable {
     private func draw(_ bytes: UInt64, rate: Double?) {
         // A line that wraps could not be overwritten.
         let width: Int = (Terminal.current?.width ?? 80) - 1
-        let text: String = "\(label) \(Self.summary(bytes, of: total, rate: rate))"
+        let progress: String? = total.map { Self.summary(bytes, of: $0, rate: rate) }
+        let text: String = "\(label) \(progress ?? Console.size(bytes))"
         StandardStream.errors.write("\r\(text.shortened(to: width))\u{1B}[K".utf8)
     }
 }
