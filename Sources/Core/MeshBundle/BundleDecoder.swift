@@ -77,7 +77,7 @@ package struct BundleDecoder {
         if case .header(let theirRoot, let certificate, _) = part {
             guard writer == nil else { throw BundleError.corrupt("it has two headers") }
             writer = try verify(
-                certificate, under: RootDocument(bundle: theirRoot, of: root.meshID))
+                certificate, under: decodeRoot(theirRoot))
         }
         chain = Blake2b.hash(chain.array + body)
         guard let writer, box.isFinal == part.isLast,
@@ -86,6 +86,15 @@ package struct BundleDecoder {
         else { throw BundleError.corrupt("a part lacks its writer's signature") }
         hasEnded = part.isLast
         return (part, writer)
+    }
+
+    /// A writer leaves out the allowlist if the reader has it, or if it lacks the list itself.
+    private func decodeRoot(_ bytes: [UInt8]) throws -> RootDocument {
+        var reader = WireReader(bytes)
+        let bare = try RootDocument(
+            decoding: reader.long("root", limit: RootDocument.chainBytesMax))
+        guard bare.meshID == root.meshID else { throw BundleError.otherMesh }
+        return bare.bundle == bytes ? bare : try RootDocument(bundle: bytes, of: root.meshID)
     }
 
     private func verify(_ certificate: [UInt8], under theirs: RootDocument) throws(BundleError)
