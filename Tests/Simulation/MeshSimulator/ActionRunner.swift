@@ -20,6 +20,7 @@ struct ActionRunner {
     let machines: MachineFaults
     let disks: DiskFaults
     let adversary: Adversary
+    let courier: Courier
 
     func perform(_ action: Scenario.Action) {
         log.debug("\(action)")
@@ -83,7 +84,8 @@ struct ActionRunner {
         case .scrub(let name): on(name, scrub)
 
         case .lie(let name, let lie): on(name) { adversary.inject(lie, from: $0) }
-        case .define, .revoke, .release, .secret, .rotate, .seed, .join, .approve, .encrypt:
+        case .define, .revoke, .release, .secret, .rotate, .seed, .join, .approve, .encrypt,
+            .export, .import:
             administer(action)
 
         case .expect(let name, let expectation): on(name) { check(expectation, at: $0) }
@@ -109,6 +111,10 @@ struct ActionRunner {
         case .approve(let waiting, let name):
             on(name) { node in on(waiting) { trustOperator.approve($0, at: node) } }
         case .encrypt(let name): on(name, trustOperator.encrypt)
+        case .export(let name, let site, let file, let isNewServer):
+            on(name) { courier.export(file, from: $0, to: site, isNewServer: isNewServer) }
+        case .import(let name, let file, let damage):
+            on(name) { courier.load(file, at: $0, damage: damage) }
         default: log.fail("\(action) is not an operator action")
         }
     }

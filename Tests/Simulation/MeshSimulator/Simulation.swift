@@ -112,7 +112,8 @@ package final class Simulation {
                 scheduler: scheduler, log: log, fleet: fleet, servers: servers),
             machines: machines,
             disks: DiskFaults(scheduler: scheduler, log: log, servers: servers, history: history),
-            adversary: adversary)
+            adversary: adversary, courier: Courier(scheduler: scheduler, log: log, servers: servers)
+        )
         convergence = Convergence(
             scheduler: scheduler, log: log, fleet: fleet, servers: servers,
             meshOperator: meshOperator)

@@ -16,13 +16,13 @@ internal import MeshTrust
 package struct Expectation: Sendable, Equatable, CustomStringConvertible {
     /// The facts about the server itself.
     private enum Property: String {
-        case unsent, delivered, intact
+        case unsent, delivered, intact, filled
         case currentSecret = "current-secret"
     }
 
     /// The facts about the server and another.
     private enum Relation: String {
-        case linked, unlinked, knows, revoked, seed, escrow, receipt
+        case linked, unlinked, knows, revoked, seed, escrow, receipt, matches
     }
 
     private enum Fact: Equatable {
@@ -58,6 +58,7 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
         case .property(.unsent): holds = Self.unsentCount(engine, at: now) ?? 0 > 0
         case .property(.delivered): holds = Self.unsentCount(engine, at: now) == 0
         case .property(.intact): holds = try store.reader.lostRecordCount() == 0
+        case .property(.filled): holds = store.reader.firstFill.isOver
         case .property(.currentSecret): holds = store.reader.identity.secrets.newest == secret
         case .stock(let value):
             holds = try CounterClients.value(of: StockAudit.key, at: node) == value
@@ -91,6 +92,20 @@ package struct Expectation: Sendable, Equatable, CustomStringConvertible {
                 && revocations.allSatisfy {
                     try store.reader.get($0.key, in: Revocation.scope) != nil
                 }
+        case .matches:
+            let roots: [[Scope: Digest]?] = try [store, other.store].map {
+                try $0?.reader.readDigests { index in
+                    let shared: [Scope] = try index.scopes().filter { scope in
+                        !scope.isBuiltIn
+                            && [node, other].allSatisfy {
+                                $0.identity.certificate.allows(.read, scope)
+                            }
+                    }
+                    return Dictionary(
+                        uniqueKeysWithValues: try shared.map { ($0, try index.trie(of: $0).root) })
+                }
+            }
+            return roots[0] == roots[1]
         case .seed: return node.identity.seeds == [other.address.description]
         case .escrow:
             guard let key = node.storageKey, node.escrowAddresses.contains(other.address) else {

@@ -27,6 +27,7 @@ struct RandomFaults {
         varyBandwidth()
         // The delay keeps a disk from being lost in the same instant as the first write.
         scheduler.schedule(after: .milliseconds(100), injectRepeatedly)
+        carryBundles()
     }
 
     /// Links between sites are slow for about a third of the time.
@@ -35,6 +36,24 @@ struct RandomFaults {
         network.conditions.bytesPerSecond = nil
         if scheduler.flip(0.33) { perform(.bandwidth(scheduler.pick([32, 64, 256, 1024]))) }
         scheduler.schedule(after: scheduler.jittered(.seconds(12), by: 0.9), varyBandwidth)
+    }
+
+    /// A bundle arrives at once, late or never, and perhaps again, at any server of its site.
+    private func carryBundles() {
+        guard scheduler.now < end else { return }
+        scheduler.schedule(after: scheduler.jittered(.seconds(3), by: 0.9), carryBundles)
+        let writer: SimulatedNode = scheduler.pick(fleet.nodes)
+        let site: String = scheduler.pick(fleet.nodes.filter { $0.site != writer.site }).site
+        let file: String = "\(scheduler.draw())"
+        perform(.export(writer.name, site: site, file: file, isNewServer: scheduler.flip(0.2)))
+        for seconds in [0.05, 8] where scheduler.flip(0.7) {
+            let delay: Duration = scheduler.jittered(.seconds(seconds), by: 0.9)
+            let reader: SimulatedNode = scheduler.pick(fleet.nodes.filter { $0.site == site })
+            let damage: BundleDamage? = scheduler.pick([nil, nil, nil, .truncated, .altered])
+            if hasTime(for: delay + .seconds(1)) {
+                schedule(.import(reader.name, file: file, damage), after: delay)
+            }
+        }
     }
 
     private func injectRepeatedly() {

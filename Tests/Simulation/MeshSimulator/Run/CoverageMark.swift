@@ -139,4 +139,14 @@ package enum CoverageMark: String, CaseIterable, Sendable {
     case rotInNotes = "rot-in-notes"
     /// A write replaced values of more than 200 servers.
     case manyWriters = "many-writers"
+    /// A bundle brought new records.
+    case bundleStored = "bundle-stored"
+    /// A bundle came late or twice, and brought nothing.
+    case bundleKnown = "bundle-known"
+    /// An import reported records that it could not store.
+    case bundleIncomplete = "bundle-incomplete"
+    /// A server noticed that a bundle was truncated or altered.
+    case bundleDamaged = "bundle-damaged"
+    /// A server refused a bundle's writer or addressee.
+    case bundleRefused = "bundle-refused"
 }

@@ -94,6 +94,9 @@ package struct Scenario: Sendable {
         case approve(String, through: String)
         /// A node restarts with a storage key.
         case encrypt(String)
+        /// A node writes a bundle for a site.
+        case export(String, site: String, file: String, isNewServer: Bool)
+        case `import`(String, file: String, BundleDamage?)
         /// The run fails unless this holds of a node.
         case expect(String, Expectation)
         /// Sets the probability of packet loss.
@@ -203,6 +206,7 @@ package struct Scenario: Sendable {
             return action
         }
         if let action = parseScriptedRequest(words[0], rest) { return action }
+        if let action = parseBundle(words[0], rest) { return action }
         switch (words[0], rest.count) {
         case ("wan", 2):
             guard rest[0] == "cut" || rest[0] == "heal" else { return nil }
@@ -264,6 +268,18 @@ package struct Scenario: Sendable {
             return .loss(probability)
         case ("mix", 1): return parseDuration(rest[0]).map { .mix($0) }
         default: return nil
+        }
+    }
+
+    private static func parseBundle(_ verb: String, _ rest: [String]) -> Action? {
+        switch (verb, rest.count) {
+        case ("export", 3): .export(rest[0], site: rest[1], file: rest[2], isNewServer: false)
+        case ("export", 4) where rest[3] == "new":
+            .export(rest[0], site: rest[1], file: rest[2], isNewServer: true)
+        case ("import", 2): .import(rest[0], file: rest[1], nil)
+        case ("import", 3):
+            BundleDamage(rawValue: rest[2]).map { .import(rest[0], file: rest[1], $0) }
+        default: nil
         }
     }
 
