@@ -96,6 +96,8 @@ private let targets: [String: @Sendable ([UInt8]) -> Void] = [
     },
     "table": { TableFuzz.run($0) },
     "backup": { BackupFuzz.run($0) },
+    "bundle": { BundleFuzz(member: FuzzFixture.link, key: FuzzFixture.key).file($0) },
+    "bundle-part": { BundleFuzz(member: FuzzFixture.link, key: FuzzFixture.key).part($0) },
     "record": { bytes in
         if let record = try? Record(decoding: bytes) { checkRoundTrip(record.encoded, bytes) }
     },

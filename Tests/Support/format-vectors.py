@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Writes the vectors of `delivered`, barriers, extensions, purge lists, permanent records, key slots and feed progress.
+"""Writes the vectors of `delivered`, barriers, bundles, extensions, purge lists, key slots and other formats.
 
 It follows the specifications and shares no code with the servers, so the vectors test both.
 """
@@ -10,6 +10,7 @@ from hashlib import blake2b
 from pathlib import Path
 from struct import pack
 
+from nacl import bindings as sodium
 from nacl.bindings import crypto_aead_xchacha20poly1305_ietf_encrypt
 from nacl.signing import SigningKey
 
@@ -128,6 +129,54 @@ def write_probes() -> None:
     probe("trailing", "A byte follows the listing.", page + b"\0", "trailing(1)")
     write("barrier-probe", "target", "Target 2.", b"\2\3" + page, 'invalid("target")')
     write("link-message", "probe-ok", "The probe barrier-probe-page-ok.", bytes([114, 1, 3]) + page)
+
+
+def bundle_end(*logs: bytes) -> bytes:
+    """The frontier of a filled server with root version 1 and one release."""
+    return b"\x08" + pack("<I", 1) + b"\1\1" + digest(b"manifest") + varint(len(logs)) + b"".join(logs)
+
+
+def write_bundle_parts() -> None:
+    menu, orders = b"\1" + MENU + AUTHOR + varint(300), b"\1" + ORDERS + OTHER_AUTHOR + varint(1)
+    kind = "bundle-part"
+    write(kind, "listing-ok", "Records 1 to 64 are live.", b"\4" + listing(listed_log(b"\0\x40")))
+    write(kind, "listed-ok", "@all and @site/s1 were listed.", b"\5\2\0\1" + bytes8(b"s1"))
+    write(kind, "release-ok", "The content service decodes both fields.", b"\6" + bytes32(b"release") + b"manifest")
+    write(kind, "chunk-ok", "Chunk 3.", b"\7" + pack("<I", 3) + b"soup")
+    write(kind, "end-ok", "Three logs, two of one server.", bundle_end(menu, b"\0" + u64(8) + varint(2), orders))
+    write(kind, "end-order", "The logs descend.", bundle_end(orders, menu), 'invalid("encoding of the frontier")')
+    write(kind, "kind", "Kind 9.", b"\x09", 'invalid("kind of part")')
+
+
+def write_bundles() -> None:
+    """The keys are those of TestMesh and of its first server."""
+    root, certificate = (
+        bytes.fromhex((VECTORS / f"{name}-ok.txt").read_text().split("bytes: ")[1]) for name in ("root", "certificate")
+    )
+    mesh = digest(signing_input("MESH1 root", bytes(32), root[2 : 2 + int.from_bytes(root[:2], "little")]))
+    magic, key, header = b"holdfast-bundle-1\n", digest(b"stream"), bytes(range(24))
+    ephemeral = sodium.crypto_scalarmult_base(digest(magic + key))
+    parts = [b"\1" + bytes32(bytes32(root) + bytes32(b"")) + bytes32(certificate) + bytes8(b"s2"), bundle_end()]
+
+    def bundle(shared: bytes, signer: bytes = b"\1\1\0") -> bytes:
+        slot = sodium.crypto_aead_chacha20poly1305_ietf_encrypt(key, b"", bytes(12), digest(magic + shared + ephemeral))
+        envelope = mesh + ephemeral + header + slot
+        envelope += digest(envelope)
+        # Both directions have the same state, and only this call takes a fixed header.
+        stream = sodium.crypto_secretstream_xchacha20poly1305_state()
+        sodium.crypto_secretstream_xchacha20poly1305_init_pull(stream, header, key)
+        data, chain = magic + bytes32(envelope), digest(envelope)
+        for part, tag in zip(parts, (0, sodium.crypto_secretstream_xchacha20poly1305_TAG_FINAL), strict=True):
+            chain = digest(chain + part)
+            signature = SigningKey(digest(signer)).sign(signing_input("MESH1 bundle", mesh, chain)).signature
+            data += bytes32(sodium.crypto_secretstream_xchacha20poly1305_push(stream, signature + part, tag=tag))
+        return data
+
+    secret, agreed = digest(bytes([210, 0])), sodium.crypto_scalarmult(digest(b"reader"), ephemeral)
+    unsigned = "the bundle is altered or corrupt (a part lacks its writer's signature); copy or export it again"
+    write("bundle", "secret-ok", "A header and an end, under the mesh secret.", bundle(secret))
+    write("bundle", "server-ok", "The same for the link key whose secret is H('reader').", bundle(agreed))
+    write("bundle", "signature", "Somebody else who has the secret signed it.", bundle(secret, b"thief"), unsigned)
 
 
 def write_probe_replies() -> None:
@@ -431,6 +480,8 @@ if __name__ == "__main__":
     write_probes()
     write_probe_replies()
     write_barrier_requests()
+    write_bundle_parts()
+    write_bundles()
     write_fences()
     write_report_issues()
     write_rights()

@@ -102,7 +102,7 @@ import Testing
     }
 }
 
-private final class RecordingScheduler: RuntimeScheduler {
+final class RecordingScheduler: RuntimeScheduler {
     let inputs = Mutex<[Input]>([])
     let now = Instant(nanoseconds: 0)
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import MeshBundle
 @testable import MeshContent
 import MeshCore
 import MeshCrypto
@@ -69,6 +70,19 @@ extension Vector {
         return reply.encoded
     }
 
+    /// Encryption is randomised, so a whole bundle is only read.
+    func reencodeBundle(_ vector: Vector) throws -> [UInt8] {
+        let bytes: [UInt8] = vector.bytes
+        if vector.format == "bundle-part" { return try BundlePart(decoding: bytes).encoded }
+        let linkKey = AgreementKey(secret: Blake2b.hash(Array("reader".utf8)).bytes)
+        var decoder = BundleDecoder(
+            root: mesh.root, linkKey: linkKey, secrets: MeshSecrets(mesh.secret))
+        decoder.append(bytes)
+        while try decoder.next() != nil {}
+        try decoder.finish()
+        return bytes
+    }
+
     func reencode(_ vector: Vector) throws -> [UInt8] {
         let bytes = vector.bytes
         switch vector.format {
@@ -103,6 +117,7 @@ extension Vector {
         case "custody": return try RightsCustody(decoding: bytes, by: .zero).encoded
         case "rights": return try RightsMessage(decoding: bytes).encoded
         case "holding": return try AckVectors.reencode(bytes, in: mesh.root.meshID)
+        case "bundle", "bundle-part": return try reencodeBundle(vector)
         case "barrier-probe": return try Probe(decoding: bytes).encoded
         case "barrier-reply": return try reencodeProbeReply(bytes)
         case "report": return try ReportVectors.reencode(bytes, in: mesh.root.meshID)
@@ -142,7 +157,7 @@ extension Vector {
     @Test func `re-encode to the same bytes, or are refused with the expected error`() throws {
         let vectors = try Vector.all().filter { $0.format != "admission" }
         // Counting the formats detects one whose files have all gone missing.
-        #expect(Set(vectors.map(\.format)).count == 47)
+        #expect(Set(vectors.map(\.format)).count == 49)
         for vector in vectors {
             do {
                 let bytes = try reencode(vector)
