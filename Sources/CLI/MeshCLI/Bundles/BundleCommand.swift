@@ -28,8 +28,8 @@ struct BundleCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "export", abstract: "Write what another site lacks to a file.")
 
+        @Option(oneSite: "The site that the bundle is for.", or: "the centre") var site: String?
         @Argument(help: "The file to write.") var file: String
-        @Option(help: "The site that the bundle is for. Default: the centre.") var site: String?
         @Flag(
             help:
                 "Include everything, for a new, replaced or wiped server. Any server of the mesh can decrypt such a bundle."

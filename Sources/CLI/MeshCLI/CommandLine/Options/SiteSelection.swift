@@ -46,8 +46,9 @@ extension Option {
     }
 
     /// Declares a `--site` that refuses `*`.
-    init(oneSite help: String) where Value == String? {
-        self.init(help: "\(help) Default: the server's own site.") { text -> String in
+    init(oneSite help: String, or fallback: String = "the server's own site")
+    where Value == String? {
+        self.init(help: "\(help) Default: \(fallback).") { text -> String in
             if text == "*" { throw ValidationError(SiteSelection.refusal) }
             return text
         }
