@@ -191,9 +191,8 @@ package struct LinkOrigin: Sendable {
     package var isOutgoing: Bool { tunnel?.id.isOutgoing ?? (dialled != nil) }
 
     package init(through tunnel: TunnelEnd, datagramKey: Bytes32, isMetered: Bool = false) {
-        let carrier: Ticket = tunnel.carrier.ticket
         self.init(
-            remote: "via \(carrier.site)/\(carrier.node)", dialled: nil, isLocal: false,
+            remote: "via \(tunnel.carrier.ticket.fullName)", dialled: nil, isLocal: false,
             host: nil, datagramKey: datagramKey, isMetered: isMetered)
         self.tunnel = tunnel
     }

@@ -72,6 +72,7 @@ package enum LogCode: String, CaseIterable, Sendable {
     case erasureDelayed = "erasure_delayed"
     case backupSent = "backup_sent"
     case backupFailed = "backup_failed"
+    case bundleFailed = "bundle_failed"
     case databaseUnavailable = "database_unavailable"
     case databaseAvailable = "database_available"
     case leaseLost = "lease_lost"
@@ -125,7 +126,7 @@ package enum LogCode: String, CaseIterable, Sendable {
         case .retentionFailed, .expiryFailed, .diskFailed, .diskStalled, .diskReadOnly, .diskFull,
             .diskRecovered, .databaseCorrupt, .databaseRebuilt, .localStateCorrupt, .writesLost,
             .retryUnverified, .housekeepingFailed, .storeOperationFailed, .writtenTwice,
-            .folderUnused, .erasureDone, .erasureDelayed, .backupSent, .backupFailed,
+            .folderUnused, .erasureDone, .erasureDelayed, .backupSent, .backupFailed, .bundleFailed,
             .databaseUnavailable, .databaseAvailable, .leaseLost, .standby, .storeMissing,
             .storeRemoved, .syncRepaired:
             .records
@@ -159,6 +160,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .warning
         case .seedWrong, .fleetNotSaved, .addressFailed, .rootNotKept, .secretNotKept,
             .approvalNotKept, .keySlotNotKept, .diskFull, .databaseCorrupt, .backupFailed,
+            .bundleFailed,
             .databaseUnavailable, .leaseLost, .storeMissing, .contentUnreadable, .contentChanged,
             .contentRefused, .probeNotRun, .probeFailed, .certificateUnread, .settingsWrong:
             .error
