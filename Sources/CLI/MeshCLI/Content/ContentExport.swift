@@ -60,14 +60,19 @@ struct ContentExport: AsyncParsableCommand {
         head.long(manifest)
         try file.write(head.bytes)
         let bar = ProgressBar("writing", of: release.bytes)
-        for start in stride(from: 0, to: layout.chunks.count, by: ReleaseArchive.chunksPerRequest) {
-            let range = start..<min(start + ReleaseArchive.chunksPerRequest, layout.chunks.count)
-            let bytes = try await client.chunks(release.manifest, range)
-            try file.write(bytes)
-            bar.advance(by: bytes.count)
+        do {
+            defer { bar.end() }
+            for start in stride(
+                from: 0, to: layout.chunks.count, by: ReleaseArchive.chunksPerRequest)
+            {
+                let range =
+                    start..<min(start + ReleaseArchive.chunksPerRequest, layout.chunks.count)
+                let bytes = try await client.chunks(release.manifest, range)
+                try file.write(bytes)
+                bar.advance(by: bytes.count)
+            }
+            try file.synchronize()
         }
-        try file.synchronize()
-        bar.end()
         Console.line("\(channel) \(release.release)")
     }
 }

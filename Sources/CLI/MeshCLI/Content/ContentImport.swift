@@ -36,14 +36,16 @@ struct ContentImport: AsyncParsableCommand {
         let missing = try await Publication.begin(client, signed: signed, manifest: manifest)
         let wanted = Set(try Publication.chunkIndices(missing, of: layout.chunks.count))
         let bar = ProgressBar("reading", of: layout.chunks.reduce(0) { $0 + UInt64($1.byteCount) })
-        for (index, chunk) in layout.chunks.enumerated() {
-            let bytes = try readExactly(handle, Int(chunk.byteCount))
-            if wanted.contains(index) {
-                try await client.sendChunks(name, [index..<(index + 1)], bytes: bytes)
+        do {
+            defer { bar.end() }
+            for (index, chunk) in layout.chunks.enumerated() {
+                let bytes = try readExactly(handle, Int(chunk.byteCount))
+                if wanted.contains(index) {
+                    try await client.sendChunks(name, [index..<(index + 1)], bytes: bytes)
+                }
+                bar.advance(by: bytes.count)
             }
-            bar.advance(by: bytes.count)
         }
-        bar.end()
         Console.line("release \(try await client.commitPublication(signed).release)")
     }
 
