@@ -519,6 +519,9 @@ package struct Membership: Sendable {
         if verdict.isNewlyReachable {
             effects += Gossip.announceReturn(of: node, table: table, remote: remote)
         }
+        if identity.isCentral {
+            effects += Gossip.withdrawReport(of: member, table: table, remote: remote)
+        }
         if let vouch = verdict.vouch {
             effects += Gossip.flood(vouch: vouch, except: nil, table: table)
         }

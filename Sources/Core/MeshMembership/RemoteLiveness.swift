@@ -62,10 +62,12 @@ struct RemoteLiveness: Sendable {
     }
 
     /// Records that `sender` can reach the node whose `alive` presence it forwarded, even if the
-    /// presence is old. Both nodes must be outside this site, and `sender` must be linked.
+    /// presence is old. Both nodes must be outside this site, and `sender` must be linked. A shop
+    /// reports only its own members, or two shops would keep a failed centre alive for each other.
     mutating func recordReport(_ presence: Presence, from sender: NodeID, table: MemberTable) {
         guard presence.status == .alive, sender != presence.node, !table.isSameSite(presence.node),
-            let reporter = table[sender], reporter.isLinked, !table.isSameSite(reporter)
+            let reporter = table[sender], reporter.isLinked, !table.isSameSite(reporter),
+            reporter.isCentral || reporter.site == table[presence.node]?.site
         else { return }
         reportersBySubject[presence.node, default: []].insert(sender)
         subjectsByReporter[sender, default: []].insert(presence.node)

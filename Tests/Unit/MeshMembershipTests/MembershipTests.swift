@@ -230,6 +230,23 @@ import Testing
         #expect(site.state(of: 5, at: 0) == .alive)
     }
 
+    @Test(arguments: [false, true])
+    func `do not keep a failed server alive for each other`(areShards: Bool) {
+        var site = VirtualSite(seed: 6)
+        site.add(1, site: "hq", isCentral: true)
+        site.add(1, site: "one", isCentral: areShards)
+        site.add(1, site: "two", isCentral: areShards)
+        site.dialsPeriodically = false
+        for pair in [[0, 1], [0, 2], [1, 2]] {
+            site.link(pair[0], pair[1])
+            site.run(.seconds(1))
+        }
+        #expect(site.state(of: 0, at: 1) == .alive && site.state(of: 0, at: 2) == .alive)
+        site.kill(0)
+        site.run(.seconds(1))
+        #expect(site.state(of: 0, at: 1) == .away && site.state(of: 0, at: 2) == .away)
+    }
+
     @Test func `track the centre through successive gateways in a large site`() {
         var site = VirtualSite(seed: 11)
         site.dialsPeriodically = false

@@ -96,6 +96,16 @@ struct Gossip: Sendable {
         }
     }
 
+    /// Tells the reporters of a member that this node knows only by hearsay not to count on this
+    /// node (poison reverse). Two shards would otherwise keep a failed third alive for each other.
+    static func withdrawReport(
+        of member: Member, table: MemberTable, remote: RemoteLiveness
+    ) -> [MembershipEffect] {
+        if remote.mayForwardPresence(member, table: table, isCentreSharded: false) { return [] }
+        let rumour: Rumour = .away(member.node.short, member.version, by: table.own.short)
+        return remote.reporters(of: member.node).sorted().map { .gossip($0, [rumour]) }
+    }
+
     /// Answers a stale presence with the current one, so that a member that has forgotten the
     /// version of its last presence learns which version it must supersede.
     static func correction(
