@@ -61,6 +61,7 @@ struct SendWindow {
         else { return }
         size = min(size, Self.initial)
         period = nil
+        neededOverTarget = []
         lastDrained = now
     }
 
