@@ -108,7 +108,8 @@ struct Tunnels {
     private mutating func accept(
         _ id: TunnelID, of site: String, on link: Link, links: LinkTable, _ out: inout Output
     ) -> Bool {
-        guard link.canCarry, hasRoom(on: link.id, for: site) else { return false }
+        // An `open` that poses as a reply would make this server begin the handshake.
+        guard !id.isOutgoing, link.canCarry, hasRoom(on: link.id, for: site) else { return false }
         if links.own.ticket.serves(site: site) {
             states[id] = State(site: site, role: .end)
             out.emit(.openTunnel(TunnelEnd(id: id, carrier: link.certificate)))

@@ -57,6 +57,11 @@ import Testing
         #expect(receive(open, on: shop) == [shop.id: [close]])
     }
 
+    @Test func `an open that poses as a reply is refused`() {
+        #expect(receive(open, on: shop, isReply: true) == [shop.id: [close]])
+        #expect(tunnels.carriedSites.isEmpty)
+    }
+
     @Test func `a carrier refuses a second hop, and a path through an older centre`() {
         #expect(receive(.open(site: "s3", topic: "link"), on: shop) == [shop.id: [close]])
         _ = f.links.remove(centre.id)
