@@ -146,7 +146,9 @@ final class Discovery: Sendable {
                 reason: "its beacons arrive, but its address is outside this host's networks")
             throw .badSource
         }
-        let cost: Int = cost(of: arrival.interface)
+        // A link to this address must get the same cost, or each beacon would replace it.
+        // `arrival.interface` considers only the interfaces that discovery uses.
+        let cost: Int = cost(of: BeaconPort.interface(of: arrival.source))
         engine.post(.beaconReceived(beacon.node, beacon.incarnation, address: address, cost: cost))
     }
 }
