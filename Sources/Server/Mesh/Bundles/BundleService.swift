@@ -86,6 +86,7 @@ package struct BundleService: Sendable {
             return view
         } catch let error as BundleError {
             logger.log(.bundleFailed, "The import of a bundle failed", error: error)
+            try await releases.finish()
             // Anybody may have altered the file, so its writer is not blamed.
             if case .corrupt = error { content.queue.rejections.record("\(error)", from: "admin") }
             let count: Int = importer.records + importer.systemRecords
@@ -93,6 +94,10 @@ package struct BundleService: Sendable {
                 count == 0
                 ? "no record was stored" : "the \(count) verified records before that were stored"
             throw MeshError(.bundleRefused, "\(error); \(kept)")
+        } catch {
+            // An open upload would hide the release's download, and keep its files from pruning.
+            try await releases.finish()
+            throw error
         }
         if let scope = importer.forgedScope {
             let cause: String = "a commit in \(scope) has a wrong signature or Merkle proof"
