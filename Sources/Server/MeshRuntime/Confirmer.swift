@@ -37,7 +37,10 @@ package struct Confirmer: Sendable {
             let own: [Author] = dots.map(\.author).filter {
                 $0.node == store.identity.certificate.node
             }
-            let reliedOn: Set<Author> = Set(own).subtracting(share.compactMap(\.dot?.author))
+            // A shortened receipt names only the last version, whose commit must show the others.
+            let shortened: [Receipt] = share.filter { !$0.listsAllVersions }
+            let whole: [Dot] = share.compactMap(\.dot) + shortened.flatMap(\.versionsOfResult)
+            let reliedOn: Set<Author> = Set(own).subtracting(whole.map(\.author))
             parts.append(PendingRequest.Part(scope: part.scope, dots: dots, reliedOn: reliedOn))
         }
         let pending = PendingRequest(parts: parts, time: scheduler.now)

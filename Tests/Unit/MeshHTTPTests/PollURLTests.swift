@@ -67,6 +67,14 @@ private let at = "at=0101010101010101-ff"
         #expect(request.parts.map(\.dots) == [Array(parts[0].dots.prefix(15)), [dot(9)]])
     }
 
+    @Test(arguments: [16, 17] as [UInt64])
+    func `asks for the whole commit if it leaves versions out`(count: UInt64) throws {
+        let dots: [Dot] = (1...count).map { dot($0) }
+        let part = PendingRequest.Part(scope: menu, dots: dots, reliedOn: [dot(1).author])
+        let request = try read(urls.text(PendingRequest(parts: [part], time: time), at: .central))
+        #expect(request.parts[0].reliedOn.isEmpty == (count == 17))
+    }
+
     @Test func `reads the longest URL of the previous release`() throws {
         let also: String = (2...64).map { "orders@site%2Fs1:ab-\($0)" }.joined(separator: ",")
         let request: PendingRequest = try read("/menu@all/ab-1?ack=central&also=\(also)")

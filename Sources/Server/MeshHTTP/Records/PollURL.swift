@@ -28,6 +28,12 @@ struct PollURL {
             if case .site = $0.scope.audience { true } else { false }
         }
         let parts = owned + request.parts.filter { !owned.contains($0) }
+        let placeCount: Int = parts.reduce(0) { $0 + max($1.dots.count, 1) }
+        // If versions are left out, the commit of the last one must show that they are still here.
+        let listsAll: Bool = placeCount <= max(parts.count, Self.placesWrittenMax)
+        func place(of dot: Dot?, in part: PendingRequest.Part) -> String {
+            self.place(of: dot, reliedOn: listsAll ? part.reliedOn : [])
+        }
         let firsts = parts.map { (scope: $0.scope, place: place(of: $0.dots.first, in: $0)) }
         let others = request.parts.flatMap { part in
             part.dots.dropFirst().map { (scope: part.scope, place: place(of: $0, in: part)) }
@@ -46,9 +52,9 @@ struct PollURL {
         return url
     }
 
-    private func place(of dot: Dot?, in part: PendingRequest.Part) -> String {
+    private func place(of dot: Dot?, reliedOn: Set<Author>) -> String {
         guard let dot else { return Self.noPlace }
-        let isWritten: Bool = dot.author.node == node && !part.reliedOn.contains(dot.author)
+        let isWritten: Bool = dot.author.node == node && !reliedOn.contains(dot.author)
         let writer: String = isWritten ? "" : "\(Hex.encode(dot.author.node.array))-"
         return "\(writer)\(dot.author.generation)-\(dot.sequence)"
     }
