@@ -516,14 +516,9 @@ package struct Membership: Sendable {
         else { return }
         let verdict = remote.review(member, incarnation: presence.version.incarnation, table: table)
         table.setPaths(verdict.reachableVia, of: node, areAllSilent: verdict.areAllPathsSilent)
-        if verdict.isNewlyReachable {
-            effects += Gossip.announceReturn(of: node, table: table, remote: remote)
-        }
+        effects += Gossip.announce(verdict, about: node, table: table, remote: remote)
         if identity.isCentral {
             effects += Gossip.withdrawReport(of: member, table: table, remote: remote)
-        }
-        if let vouch = verdict.vouch {
-            effects += Gossip.flood(vouch: vouch, except: nil, table: table)
         }
         if let state = verdict.state { transition(node, to: state, now: now) }
     }

@@ -81,6 +81,16 @@ struct Gossip: Sendable {
         }
     }
 
+    static func announce(
+        _ verdict: RemoteLiveness.Verdict, about node: NodeID, table: MemberTable,
+        remote: RemoteLiveness
+    ) -> [MembershipEffect] {
+        guard let vouch = verdict.vouch else { return [] }
+        let presences: [MembershipEffect] =
+            verdict.isNewlyReachable ? announceReturn(of: node, table: table, remote: remote) : []
+        return presences + flood(vouch: vouch, except: nil, table: table)
+    }
+
     /// Repeats a member's presence to other sites. They may have it already, but do not know that
     /// the member is reachable again.
     static func announceReturn(
