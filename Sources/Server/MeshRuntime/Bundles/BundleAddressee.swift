@@ -30,7 +30,8 @@ package struct BundleAddressee: Sendable {
         }
         let fleet: FleetState = store.fleetConfig.state
         self.site = site
-        servers = try Self.servers(of: site, in: store).map(fleet.withCurrentGroups)
+        servers = try Self.members(in: store) { Self.includes($0, in: site, writer: own) }
+            .map(fleet.withCurrentGroups)
         // A server without policies has nothing to hide, and can introduce itself only this way.
         let usesSecret: Bool = try isNewServer || (site == nil && !store.accessScopes.hasPolicies())
         guard usesSecret || !servers.isEmpty else {
@@ -66,12 +67,19 @@ package struct BundleAddressee: Sendable {
         return first != server.node && !store.revoked.contains(first)
     }
 
-    /// Leaves out the servers that are revoked or replaced, or have left.
-    private static func servers(of site: String?, in store: StoreReader) throws -> [Certificate] {
+    static func hasNeighbour(in store: StoreReader) throws -> Bool {
         let own: Ticket = store.identity.certificate.ticket
+        return try !members(in: store) { $0.site == own.site && $0.fullName != own.fullName }
+            .isEmpty
+    }
+
+    /// Leaves out the servers that are revoked or replaced, or have left.
+    private static func members(in store: StoreReader, where isWanted: (Ticket) -> Bool) throws
+        -> [Certificate]
+    {
         let departures: [NodeID: [UInt8]] = try store.peers.departures()
         let members: [Certificate] = try store.certificates.latest().filter {
-            try includes($0.ticket, in: site, writer: own) && !store.revoked.contains($0)
+            try isWanted($0.ticket) && !store.revoked.contains($0)
                 && departures[$0.node] == nil && !reusesTicket($0, in: store)
         }
         var names: Set<String> = []

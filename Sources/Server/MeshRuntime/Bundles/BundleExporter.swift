@@ -21,6 +21,8 @@ package struct BundleExporter {
     private var encoder: BundleEncoder
     private var frontier: BundleFrontier = BundleFrontier()
     private var introduced: Set<NodeID> = []
+    /// Whether another server of this site may still have a record that this one has lost.
+    private let hasNeighbour: Bool
     private var own: Ticket { store.identity.certificate.ticket }
 
     package init(
@@ -30,6 +32,7 @@ package struct BundleExporter {
         self.store = store
         self.addressee = addressee
         self.output = output
+        hasNeighbour = try BundleAddressee.hasNeighbour(in: store)
         let root: RootDocument = store.identity.root
         encoder = try BundleEncoder(
             for: addressee.recipients, in: root.meshID, key: store.identity.nodeKey)
@@ -111,14 +114,22 @@ package struct BundleExporter {
     private mutating func writeCommits(
         of scope: Scope, summaries: [LogName], from snapshot: any RecordSnapshot
     ) throws {
-        let ends: [(LogName, UInt64)] = try snapshot.heads(in: scope, limit: .max).map {
-            ($0.log, $0.head.frontier)
-        }
         var positions: [LogName: UInt64] = [:]
-        for (log, end) in ends + summaries.map({ ($0, 1) }) where end > 0 {
-            frontier.logs[log] = end
+        for log in summaries {
+            frontier.logs[log] = 1
+            if addressee.frontier.logs[log] == nil { positions[log] = 0 }
+        }
+        for (log, head) in try snapshot.heads(in: scope, limit: .max) where head.frontier > 0 {
+            // The other end confirms this position, and never sends what precedes it.
+            frontier.logs[log] = head.delivered?.through ?? 0
             let position: UInt64 = addressee.frontier.logs[log] ?? 0
-            if position < end { positions[log] = position }
+            guard position < head.frontier else { continue }
+            positions[log] = position
+            if hasNeighbour, head.firstCorrupt ?? 0 > position {
+                throw BundleError.refused(
+                    "this server has lost records of \(scope) that the other end lacks; export at another server of this site"
+                )
+            }
         }
         var stream = OneWayStream(snapshot, of: store)
         try stream.read(after: positions) { message in
