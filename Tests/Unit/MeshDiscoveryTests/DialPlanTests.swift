@@ -81,6 +81,17 @@ import Testing
         #expect(gaps.last ?? 0 >= 220)
     }
 
+    @Test func `dials a linked node only at an address that costs less than its link`() {
+        var plan = plan(.zero)
+        let addresses: [Address] = ["cable:1", "wifi:1"]
+        for (cost, address) in addresses.enumerated() {
+            plan.receiveBeacon(peer, Incarnation(1), at: address, now: start)
+            plan.setCost(cost, of: address)
+        }
+        #expect(plan.takeDue(now: start, linked: [peer], improving: [peer: 0]).isEmpty)
+        #expect(plan.takeDue(now: after(1), linked: [peer], improving: [peer: 1]) == ["cable:1"])
+    }
+
     @Test func `dials a restarted node immediately`() {
         var plan = plan(.zero)
         plan.receiveBeacon(peer, Incarnation(1), at: "x:1", now: start)
