@@ -37,11 +37,11 @@ package struct Confirmer: Sendable {
             let own: [Author] = dots.map(\.author).filter {
                 $0.node == store.identity.certificate.node
             }
-            // A shortened receipt names only the last version, whose commit must show the others.
-            let shortened: [Receipt] = share.filter { !$0.listsAllVersions }
-            let whole: [Dot] = share.compactMap(\.dot) + shortened.flatMap(\.versionsOfResult)
-            let reliedOn: Set<Author> = Set(own).subtracting(whole.map(\.author))
-            parts.append(PendingRequest.Part(scope: part.scope, dots: dots, reliedOn: reliedOn))
+            let reliedOn: Set<Author> = Set(own).subtracting(share.compactMap(\.dot?.author))
+            let isShortened: Bool = share.contains { $0.dot == nil && !$0.listsAllVersions }
+            parts.append(
+                PendingRequest.Part(
+                    scope: part.scope, dots: dots, reliedOn: reliedOn, isShortened: isShortened))
         }
         let pending = PendingRequest(parts: parts, time: scheduler.now)
         self.wait(for: pending, ownCommits: ownCommits, at: level, within: wait, reply: reply)

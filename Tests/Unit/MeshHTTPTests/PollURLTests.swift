@@ -43,6 +43,7 @@ private let at = "at=0101010101010101-ff"
             [.init(scope: menu, dots: [dot(7)], reliedOn: [dot(7).author])],
             "menu@all/\(String(repeating: "01", count: 32))-ab-7?ack=central"
         ),
+        ([.init(scope: menu, dots: [dot(7)], isShortened: true)], "menu@all/ab-7~?ack=central"),
         ([.init(scope: menu, dots: [])], "menu@all/0-0?ack=central"),
         (
             [.init(scope: menu, dots: [dot(7), dot(8, of: 2)]), .init(scope: orders, dots: [])],
@@ -68,11 +69,10 @@ private let at = "at=0101010101010101-ff"
     }
 
     @Test(arguments: [16, 17] as [UInt64])
-    func `asks for the whole commit if it leaves versions out`(count: UInt64) throws {
-        let dots: [Dot] = (1...count).map { dot($0) }
-        let part = PendingRequest.Part(scope: menu, dots: dots, reliedOn: [dot(1).author])
+    func `says so if it leaves versions out`(count: UInt64) throws {
+        let part = PendingRequest.Part(scope: menu, dots: (1...count).map { dot($0) })
         let request = try read(urls.text(PendingRequest(parts: [part], time: time), at: .central))
-        #expect(request.parts[0].reliedOn.isEmpty == (count == 17))
+        #expect(request.parts[0].isShortened == (count == 17))
     }
 
     @Test func `reads the longest URL of the previous release`() throws {

@@ -79,6 +79,9 @@ private let prices = Scope("prices@site/s1")!
             return try reopened.reader.pending.holds(request)
         }
         #expect(held == [2, 4])
+        let last = Dot(author: log.author, sequence: 4)
+        let shortened = PendingRequest.Part(scope: prices, dots: [last], isShortened: true)
+        #expect(try !reopened.reader.pending.holds(PendingRequest(parts: [shortened], time: nil)))
         #expect(try logs.completeCommit(at: 3, of: log) == .incomplete)
         #expect(try logs.completeCommit(at: 5, of: log) == .unavailable)
     }

@@ -14,9 +14,14 @@ package struct PendingRequest: Hashable, Sendable {
         /// This server's logs on which the request only relied. In its other logs, the last
         /// version stands for its whole commit.
         package let reliedOn: Set<Author>
+        /// Whether `dots` omits versions, so that only a server that has lost nothing holds it.
+        package let isShortened: Bool
 
-        package init(scope: Scope, dots: [Dot], reliedOn: Set<Author> = []) {
+        package init(
+            scope: Scope, dots: [Dot], reliedOn: Set<Author> = [], isShortened: Bool = false
+        ) {
             self.reliedOn = reliedOn
+            self.isShortened = isShortened
             self.scope = scope
             self.dots = dots
         }

@@ -13,6 +13,8 @@ internal import MeshReplication
 struct PollURL {
     /// The place of a request that neither wrote nor found a version.
     private static let noPlace: String = "0-0"
+    /// This follows the first place of a scope whose other versions are not all listed.
+    private static let ellipsis: String = "~"
     /// Proxies limit the size of a header, so further versions are left out. Each scope has one.
     private static let placesWrittenMax: Int = 16
     /// Version 0.4.0 wrote this many.
@@ -28,17 +30,17 @@ struct PollURL {
             if case .site = $0.scope.audience { true } else { false }
         }
         let parts = owned + request.parts.filter { !owned.contains($0) }
-        let placeCount: Int = parts.reduce(0) { $0 + max($1.dots.count, 1) }
-        // If versions are left out, the commit of the last one must show that they are still here.
-        let listsAll: Bool = placeCount <= max(parts.count, Self.placesWrittenMax)
-        func place(of dot: Dot?, in part: PendingRequest.Part) -> String {
-            self.place(of: dot, reliedOn: listsAll ? part.reliedOn : [])
-        }
-        let firsts = parts.map { (scope: $0.scope, place: place(of: $0.dots.first, in: $0)) }
         let others = request.parts.flatMap { part in
             part.dots.dropFirst().map { (scope: part.scope, place: place(of: $0, in: part)) }
         }
-        let items = (firsts + others).prefix(max(firsts.count, Self.placesWrittenMax)).map {
+        let room: Int = max(Self.placesWrittenMax - parts.count, 0)
+        let shortened: Set<Scope> = Set(others.dropFirst(room).map(\.scope))
+        let firsts: [(scope: Scope, place: String)] = parts.map { part in
+            let end: String =
+                part.isShortened || shortened.contains(part.scope) ? Self.ellipsis : ""
+            return (part.scope, place(of: part.dots.first, in: part) + end)
+        }
+        let items = (firsts + others.prefix(room)).map {
             ($0.scope.description.split(separator: "/").joined(separator: "%2F"), $0.place)
         }
         var url: String = "/v1/acknowledgements"
@@ -52,9 +54,9 @@ struct PollURL {
         return url
     }
 
-    private func place(of dot: Dot?, reliedOn: Set<Author>) -> String {
+    private func place(of dot: Dot?, in part: PendingRequest.Part) -> String {
         guard let dot else { return Self.noPlace }
-        let isWritten: Bool = dot.author.node == node && !reliedOn.contains(dot.author)
+        let isWritten: Bool = dot.author.node == node && !part.reliedOn.contains(dot.author)
         let writer: String = isWritten ? "" : "\(Hex.encode(dot.author.node.array))-"
         return "\(writer)\(dot.author.generation)-\(dot.sequence)"
     }
@@ -73,9 +75,14 @@ struct PollURL {
         }
         var dots: [Scope: [Dot]] = [:]
         var reliedOn: [Scope: Set<Author>] = [:]
-        for item in items {
+        var shortened: Set<Scope> = []
+        for var item in items {
             guard let scope = Scope(item.scope) else {
                 throw Problem(.badScope, "'\(item.scope)' is not a scope such as orders@site/s12")
+            }
+            if item.place.hasSuffix(Self.ellipsis) {
+                item.place.removeLast()
+                shortened.insert(scope)
             }
             let dot: Dot? = item.place == Self.noPlace ? nil : try self.dot(item.place)
             // Only a version of its own tells this server that it has taken the request.
@@ -88,7 +95,9 @@ struct PollURL {
             }
         }
         let parts = dots.sorted { $0.key < $1.key }.map {
-            PendingRequest.Part(scope: $0, dots: $1, reliedOn: reliedOn[$0] ?? [])
+            PendingRequest.Part(
+                scope: $0, dots: $1, reliedOn: reliedOn[$0] ?? [],
+                isShortened: shortened.contains($0))
         }
         return PendingRequest(parts: parts, time: try at.map(time))
     }

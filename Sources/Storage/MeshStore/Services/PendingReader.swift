@@ -43,6 +43,7 @@ package struct PendingReader: Sendable {
                 return try dot.sequence <= head.frontier
                     || dot.sequence <= snapshot.summarisedLogs(in: part.scope)[dot.author] ?? 0
             }
+            if part.isShortened { return false }
             let range: ClosedRange<UInt64>? =
                 isOwn && isLast && !part.reliedOn.contains(dot.author)
                 ? try snapshot.commit(of: log, containing: dot.sequence)?.header.range
