@@ -113,11 +113,11 @@ package struct BundleImporter {
             return note("the bundle's writer may not hold them", in: message.scope)
         }
         var received = ReceivedCommits(message, from: .otherSite)
-        let known: UInt64 = try store.read { try $0.head(of: message.log).frontier }
-        received.verifyAhead(after: known, in: store.identity.root.meshID)
+        let head: LogHead = try store.read { try $0.head(of: message.log) }
+        received.verifyAhead(after: head.frontier, in: store.identity.root.meshID)
         let result = Mutex<Result<[IngestOutcome], StoreError>>(.failure(.closed))
         let done = DispatchSemaphore(value: 0)
-        writer.ingest([received]) { outcomes in
+        writer.ingest(Self.repairs(in: message, of: head) + [received]) { outcomes in
             result.withLock { $0 = outcomes }
             done.signal()
         }
@@ -135,6 +135,18 @@ package struct BundleImporter {
                 note("their log has forked, which only a link repairs", in: message.scope)
             }
         }
+    }
+
+    /// The ingester skips commits behind a frontier, so those that may fill a hole go singly.
+    private static func repairs(in message: CommitsMessage, of head: LogHead) -> [ReceivedCommits] {
+        guard let hole = head.firstCorrupt, message.advancesLog else { return [] }
+        return message.commits.filter { hole <= $0.header.last && $0.header.last <= head.frontier }
+            .map { commit in
+                let repair = CommitsMessage(
+                    scope: message.scope, author: message.author, after: 0, through: 0,
+                    commits: [commit])
+                return ReceivedCommits(repair, from: .otherSite)
+            }
     }
 
     private mutating func note(_ cause: String, in scope: Scope) {
