@@ -2,6 +2,8 @@
 
 package import MeshBundle
 package import MeshCore
+internal import MeshReplication
+internal import MeshRules
 package import MeshStore
 internal import MeshTrust
 
@@ -14,6 +16,7 @@ package struct BundleAddressee: Sendable {
     package let frontier: BundleFrontier
     private let servers: [Certificate]
     private let secret: MeshSecret?
+    private let writerHasNeighbour: Bool
 
     /// - Parameters:
     ///   - groups: those in the tickets of a site of which no server is known here.
@@ -48,6 +51,24 @@ package struct BundleAddressee: Sendable {
             try isNewServer
             ? nil : store.localState.all(.bundle, named: [Self.rowName(of: site)]).first
         frontier = try row.map { try BundleFrontier(decoding: $0.value) } ?? BundleFrontier()
+        writerHasNeighbour = try Self.members(in: store) { $0.site == own.site }
+            .contains { $0.ticket.fullName != own.fullName }
+        // Once the bundle has begun, only the log can name the cause of a failure.
+        if let refusal = try store.read(refusalOfHoles) { throw refusal }
+    }
+
+    /// The site's frontier would pass a lost record that the writer's neighbour may still have.
+    func refusalOfHoles(in snapshot: any RecordSnapshot) throws -> BundleError? {
+        guard writerHasNeighbour else { return nil }
+        for scope in try snapshot.scopes() where mayRead(scope) {
+            for (log, head) in try snapshot.heads(in: scope, limit: .max)
+            where head.firstCorrupt ?? 0 > frontier.logs[log] ?? 0 {
+                return .refused(
+                    "this server has lost records of \(scope) that the other end lacks; export at another server of this site"
+                )
+            }
+        }
+        return nil
     }
 
     static func name(of site: String?) -> String { site.map { "site '\($0)'" } ?? "the centre" }
@@ -65,12 +86,6 @@ package struct BundleAddressee: Sendable {
             return false
         }
         return first != server.node && !store.revoked.contains(first)
-    }
-
-    static func hasNeighbour(in store: StoreReader) throws -> Bool {
-        let own: Ticket = store.identity.certificate.ticket
-        return try !members(in: store) { $0.site == own.site && $0.fullName != own.fullName }
-            .isEmpty
     }
 
     /// Leaves out the servers that are revoked or replaced, or have left.

@@ -21,8 +21,6 @@ package struct BundleExporter {
     private var encoder: BundleEncoder
     private var frontier: BundleFrontier = BundleFrontier()
     private var introduced: Set<NodeID> = []
-    /// Whether another server of this site may still have a record that this one has lost.
-    private let hasNeighbour: Bool
     private var own: Ticket { store.identity.certificate.ticket }
 
     package init(
@@ -32,7 +30,6 @@ package struct BundleExporter {
         self.store = store
         self.addressee = addressee
         self.output = output
-        hasNeighbour = try BundleAddressee.hasNeighbour(in: store)
         let root: RootDocument = store.identity.root
         encoder = try BundleEncoder(
             for: addressee.recipients, in: root.meshID, key: store.identity.nodeKey)
@@ -56,25 +53,37 @@ package struct BundleExporter {
             $0.ticket.isCentral || [own.site, addressee.site].contains($0.ticket.site)
         }
         let missing: MissingRecords = store.accessScopes.missingRecords
+        // The store would turn a refusal into one of its own errors.
+        let refusal: BundleError? = try store.read { snapshot in
+            if let refusal = try addressee.refusalOfHoles(in: snapshot) { return refusal }
+            do {
+                for server in servers { try introduce(server.node, from: snapshot) }
+                try writeScopes(from: snapshot, summaries: summaries, missing: missing)
+            } catch let error as BundleError { return error }
+            return nil
+        }
+        if let refusal { throw refusal }
+    }
+
+    private mutating func writeScopes(
+        from snapshot: any RecordSnapshot, summaries: [Scope: [LogName]], missing: MissingRecords
+    ) throws {
+        let stored: [Scope] = try snapshot.scopes()
+        let scopes: [Scope] = stored.filter(addressee.mayRead).sorted {
+            (Self.rank(of: $0), $0) < (Self.rank(of: $1), $1)
+        }
+        for scope in scopes {
+            try writeCommits(of: scope, summaries: summaries[scope] ?? [], from: snapshot)
+        }
         let provesFill: Bool =
             own.isCentral && !addressee.frontier.isFilled && !missing.isExtentUnknown
-        try store.read { snapshot in
-            for server in servers { try introduce(server.node, from: snapshot) }
-            let stored: [Scope] = try snapshot.scopes()
-            let scopes: [Scope] = stored.filter(addressee.mayRead).sorted {
-                (Self.rank(of: $0), $0) < (Self.rank(of: $1), $1)
-            }
-            for scope in scopes {
-                try writeCommits(of: scope, summaries: summaries[scope] ?? [], from: snapshot)
-            }
-            guard provesFill, let audiences = addressee.audiences else { return }
-            for log in frontier.logs.keys.sorted() { try writeListings(of: log, from: snapshot) }
-            let partial = Set(
-                stored.filter { !addressee.mayRead($0) }.map(\.audience)
-                    + missing.scopes.map(\.audience))
-            try requireIntact(snapshot.corruptItems)
-            try write(.listed(audiences.filter { !partial.contains($0) }))
-        }
+        guard provesFill, let audiences = addressee.audiences else { return }
+        for log in frontier.logs.keys.sorted() { try writeListings(of: log, from: snapshot) }
+        let partial = Set(
+            stored.filter { !addressee.mayRead($0) }.map(\.audience)
+                + missing.scopes.map(\.audience))
+        try requireIntact(snapshot.corruptItems)
+        try write(.listed(audiences.filter { !partial.contains($0) }))
     }
 
     /// - Parameter manifests: the releases whose files this server has.
@@ -123,13 +132,7 @@ package struct BundleExporter {
             // The other end confirms this position, and never sends what precedes it.
             frontier.logs[log] = head.delivered?.through ?? 0
             let position: UInt64 = addressee.frontier.logs[log] ?? 0
-            guard position < head.frontier else { continue }
-            positions[log] = position
-            if hasNeighbour, head.firstCorrupt ?? 0 > position {
-                throw BundleError.refused(
-                    "this server has lost records of \(scope) that the other end lacks; export at another server of this site"
-                )
-            }
+            if position < head.frontier { positions[log] = position }
         }
         var stream = OneWayStream(snapshot, of: store)
         try stream.read(after: positions) { message in
