@@ -18,7 +18,7 @@ package enum BundleError: Error, Equatable, CustomStringConvertible {
         case .notABundle: "the file is not a bundle, or a newer version of Holdfast wrote it"
         case .otherMesh: "the bundle belongs to another mesh"
         case .noKey:
-            "the bundle is encrypted for other servers, or with a mesh secret that this server lacks; if it is meant for this site, export a bundle here and import it at the other end first"
+            "the bundle is encrypted for other servers, or with a mesh secret that this server lacks; if it is meant for this site, export it again with --new-server, or first export a bundle here and import it at the other end"
         case .truncated: "the bundle is truncated; copy or export it again"
         case .corrupt(let cause):
             "the bundle is altered or corrupt (\(cause)); copy or export it again"

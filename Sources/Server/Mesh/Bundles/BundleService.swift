@@ -122,7 +122,7 @@ package struct BundleService: Sendable {
         let counters: [Scope] = try store.rights.counterScopes(of: store.site)
         guard counters.contains(where: store.rights.directory.isCatchingUp) else { return [] }
         return [
-            "this server cannot sell with a floor, because a bundle cannot show that no earlier sale is missing; if the site has never sold, run 'meshctl rights resume' on each of its servers"
+            "this server cannot sell with a floor, because a bundle cannot show that no earlier sale is missing; if the site has never sold, or all its sales have come back, run 'meshctl rights resume' on each of its servers"
         ]
     }
 }
