@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
+package import MeshCore
 
 /// Finds the health issues that affect this server's clients: refused or slow requests, expiring
 /// tokens, a broken URL, a crash loop, and settings that would fail at the next start.
@@ -28,7 +28,7 @@ package struct ClientFacts: Sendable {
     package init() {}
 
     /// - Parameter now: the time on a clock that started with the server.
-    func issues(of server: String, at now: Instant) -> [HealthIssue] {
+    package func issues(of server: String, at now: Instant) -> [HealthIssue] {
         var traffic: [HealthIssue] = requests.issues(of: server, canTokensWrite: canTokensWrite)
         if let slowDiskSync {
             traffic.removeAll { $0.code == .requestsSlow }

@@ -20,6 +20,10 @@ package struct RequestWatch: Sendable {
 
     package static let interval: Duration = .seconds(5)
     package static let slowResponse: Duration = .milliseconds(2500)
+    /// The cause of a failure in which a client began a TLS handshake on a plaintext port.
+    package static let tlsNotOffered: String = "tls_not_offered"
+    /// A client is remembered through a long weekend.
+    private static let hostRetention: Duration = .seconds(7 * 86_400)
     private static let samplesNeeded: Int = 6
     private static let percentNeeded: Int = 10
     private static let retention: Duration = .seconds(1800)
@@ -32,9 +36,26 @@ package struct RequestWatch: Sendable {
 
     package init() {}
 
+    /// The hosts that have presented a token lately.
+    package var knownHosts: Set<String> { Set(hostLastSeen.keys) }
+
+    /// Takes over the `knownHosts` of an earlier process.
+    package mutating func remember(_ hosts: Set<String>, at now: Instant) {
+        for host in hosts.prefix(RequestCounts.entriesMax) { hostLastSeen[host] = now }
+    }
+
+    /// Whether a former client has been turned away in the last half minute.
+    package func isRefusingKnownHost(at now: Instant) -> Bool {
+        recentFailures.contains { kind, samples in
+            let recent: [Sample] = samples.filter { now.since($0.time) < .seconds(30) }
+            return kind.traffic.token == nil && lockouts(in: recent) > 0
+        }
+    }
+
     package mutating func add(_ counts: RequestCounts, at now: Instant) {
         let limit: Int = RequestCounts.entriesMax
-        hostLastSeen = hostLastSeen.filter { now.since($1) < Self.retention }
+        let memory: Duration = hostLastSeen.count < limit ? Self.hostRetention : Self.retention
+        hostLastSeen = hostLastSeen.filter { now.since($1) < memory }
         tokenLastUsed = tokenLastUsed.filter { now.since($1) < .seconds(86_400) }
         var totals: [RequestCounts.ClientTraffic: Int] = [:]
         for (sender, count) in counts.requests {
@@ -92,7 +113,9 @@ package struct RequestWatch: Sendable {
             let isSignificant: Bool =
                 isAuthenticated
                 ? percent >= percentMin
-                : looksLikeRealClients(samples, canTokensWrite: canTokensWrite)
+                : lockouts(in: samples) >= Self.samplesNeeded / 2
+                    || (kind.cause != Self.tlsNotOffered
+                        && looksLikeRealClients(samples, canTokensWrite: canTokensWrite))
             let isReported: Bool = issues.contains { $0.text(.cause) == kind.cause }
             guard isSignificant, !isReported else { continue }
             issues.append(
@@ -111,10 +134,18 @@ package struct RequestWatch: Sendable {
         return issues
     }
 
+    /// Counts the failures of hosts that presented a token before these samples, but not since.
+    private func lockouts(in samples: [Sample]) -> Int {
+        guard let start: Instant = samples.first?.time else { return 0 }
+        return samples.flatMap(\.failures.hosts).count { host in
+            hostLastSeen[host].map { $0 <= start } ?? false
+        }
+    }
+
     /// Tells the site's own clients with a bad token from stray traffic. Unauthenticated hosts
     /// count as real clients if they keep trying and outnumber the authenticated hosts.
     ///
-    /// A single failing host normally does not count, even if no host is authenticated, because the
+    /// A single unknown host normally does not count, even if no host is authenticated, because the
     /// real clients may be using another server. The exception is a host whose token was revoked
     /// when no remaining token can write.
     private func looksLikeRealClients(_ samples: [Sample], canTokensWrite: Bool) -> Bool {

@@ -111,6 +111,11 @@ final class APIHandler: RequestHandler {
         meter.record(status, since: start)
     }
 
+    func didReceiveOtherProtocol(from peer: Peer) {
+        guard audience == .apps, configuration.tls == nil else { return }
+        clients.countTLSHandshake(from: peer.address ?? "")
+    }
+
     private var redirectsPages: Bool { audience == .apps && configuration.hasPagePort }
 
     private var servesContent: Bool {

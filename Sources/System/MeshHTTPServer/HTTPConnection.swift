@@ -123,6 +123,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
             parserError == .headerOverflow ? .headTooLarge : .malformed("\(parserError)")
         if let incomplete { return refuse(failure, incomplete, context: context) }
         guard case .idle = phase else { return context.close(promise: nil) }
+        if parserError == .invalidMethod { server.handler.didReceiveOtherProtocol(from: peer) }
         shouldClose = true
         phase = .discarding
         send(server.handler.response(for: failure), .unparsed, context: context)

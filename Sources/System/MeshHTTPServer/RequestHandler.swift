@@ -19,6 +19,13 @@ package protocol RequestHandler: Sendable {
 
     /// Called once for every response, for metrics.
     func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline)
+
+    /// Called when a peer sends something other than HTTP, which is usually a TLS handshake.
+    func didReceiveOtherProtocol(from peer: Peer)
+}
+
+extension RequestHandler {
+    package func didReceiveOtherProtocol(from peer: Peer) {}
 }
 
 /// A handler's decision on the head of a request.

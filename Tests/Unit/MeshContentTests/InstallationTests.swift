@@ -71,6 +71,22 @@ import Testing
         #expect(after(outcome, .healthy).reason.hasSuffix("; restored winter"))
     }
 
+    @Test func `goes back only from a version that an earlier release named`() {
+        var last: Installation?
+        for (number, version) in zip([2, 4, 6] as [UInt64], ["0.6.0", "0.7.0", "0.5.0"]) {
+            var next: Release = release(number)
+            next.message = version
+            last = Installation(next, after: last)
+        }
+        #expect(["0.6.0", "0.7.0", "0.8.0"].map { last?.takesBack($0) } == [true, true, false])
+        #expect(!Installation(release(2)).takesBack("0.6.0"))
+    }
+
+    @Test func `compares versions by their leading numbers`() {
+        #expect(SoftwareVersion("0.9.0") < SoftwareVersion("0.10.0"))
+        #expect(SoftwareVersion("0.5.0+1") == SoftwareVersion("0.5.0"))
+    }
+
     @Test func `keeps the new package only if it may have migrated the data`() {
         #expect(after(.unhealthy("x"), .exits).phase == .reinstating)
         #expect(after(.unhealthy("x"), .exits, .healthy).phase == .failed)
@@ -90,9 +106,34 @@ import Testing
         #expect([5899, 5900, 0].map(blocked.needsPreparing(at:)) == [false, true, true])
     }
 
+    @Test(arguments: [true, false])
+    func `fails for an issue of clients only if that is new`(isNew: Bool) {
+        var watch = StartWatch(needsCentre: true, issuesBefore: isNew ? [] : ["url_failing"])
+        let seen: StartWatch.Observation = .ready(
+            reachesCentre: true, issues: ["url_failing", "disk_low"])
+        #expect(watch.observe(seen, restarts: 0, after: .zero) == nil)
+        let expected: Installation.Outcome =
+            isNew ? .unhealthy("it has the new issue url_failing") : .healthy
+        #expect(watch.observe(seen, restarts: 0, after: .seconds(45)) == expected)
+    }
+
+    @Test func `is postponed by two outages of the WAN, and fails with a third`() {
+        var installation: Installation = after()
+        for isLast in [false, false, true] {
+            #expect(installation.needsCentre)
+            installation.finishStep(.offline, at: 0)
+            #expect(installation.phase == .restoring)
+            #expect(installation.reportedPhase == (isLast ? .restoring : .installing))
+            installation.finishStep(.healthy, at: 0)
+            #expect(installation.reportedPhase == (isLast ? .failed : .blocked))
+            installation.begin(replacing: "winter", reachesCentre: false)
+        }
+        #expect(after(.offline, .exits, .healthy).phase == .installed)
+    }
+
     @Test func `needs a server that stays ready`() {
         var watch = StartWatch(needsCentre: false)
-        let outcomes: [Installation.Outcome?] = [(0, 0), (1, 30), (1, 59), (1, 60), (3, 62)].map {
+        let outcomes: [Installation.Outcome?] = [(0, 0), (1, 30), (1, 74), (1, 75), (3, 77)].map {
             watch.observe(.ready(reachesCentre: false), restarts: $0.0, after: .seconds($0.1))
         }
         #expect(outcomes == [nil, nil, nil, .healthy, .exits])

@@ -134,6 +134,47 @@ import Testing
         #expect(opened == [false, false, false, interruption.isEmpty])
     }
 
+    /// Returns the stage that is opened, or nil for a halt, after each of the shop's reports.
+    private func decisions(_ reports: [(reason: String, issues: Set<String>?)]) -> [[Int?]] {
+        var release: Release = channel.release(2, channel: name, stages: [.sites(["york"]), .all])
+        release.holdSeconds = 100
+        var shop = RolloutMember(node: neighbour, site: "york", groups: [], isCoordinator: false)
+        var coordinator = StageCoordinator()
+        return reports.map { reason, issues in
+            now = now.advanced(by: .seconds(100))
+            shop.issues = issues
+            let status = ChannelProgress(
+                channel: name, active: number, target: number,
+                phase: reason.isEmpty ? .active : .ready, storedBytes: 1, totalBytes: 1,
+                reason: reason)
+            return coordinator.decide(
+                [(release, 1)], halts: [], fleet: [shop], statuses: [neighbour: [status]],
+                recorded: [], at: now
+            ).map(\.stage)
+        }
+    }
+
+    @Test func `halts for a new issue of clients, even if the installer missed it`() {
+        let broken: Set<String> = ["url_failing"]
+        #expect(
+            decisions([("preparing", []), ("installing", broken), ("", broken)]) == [[], [], [nil]])
+    }
+
+    @Test func `opens a stage despite an earlier issue`() {
+        let broken: Set<String> = ["url_failing"]
+        #expect(decisions([("preparing", broken), ("", broken), ("", broken)]) == [[], [], [1]])
+    }
+
+    @Test func `opens no stage while a server is silent`() {
+        #expect(decisions([("", []), ("", nil), ("", [])]) == [[], [], [1]])
+    }
+
+    @Test func `is not due during a pause, but still reports a failure`() {
+        publish(4, version: UpgradeGate.pause, stages: [.group("holdfast.paused")])
+        #expect(!isDue() && progress?.phase == .held)
+        #expect(!isDue(.failed) && progress?.phase == .refused)
+    }
+
     @Test func `yields to a later release until that is halted`() {
         publish(4, version: "0.11.0", stages: [.sites(["york"]), .all])
         #expect(!isDue())

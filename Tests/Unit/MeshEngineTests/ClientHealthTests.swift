@@ -113,6 +113,27 @@ private struct ClientHarness {
                 ])
     }
 
+    @Test(arguments: ["unauthorised", "token_revoked", RequestWatch.tlsNotOffered])
+    func `one refused host counts if it was a client, even after a night and a restart`(
+        cause: String
+    ) {
+        var earlier = ClientHarness()
+        #expect(earlier.run(5, [Traffic(host: "10.0.1.1", served: 1)]) == [])
+        var harness = ClientHarness()
+        harness.facts.requests.remember(earlier.facts.requests.knownHosts, at: harness.now)
+        #expect(harness.run(43_200) == [])
+        #expect(harness.run(60, [.unauthenticated(2, cause)]) == [])
+        #expect(!harness.facts.requests.isRefusingKnownHost(at: harness.now))
+        #expect(harness.run(30, [.unauthenticated(1, cause)]) == [.requestsRefused])
+        #expect(harness.run(5, [Traffic(host: "10.0.1.1", served: 1)]) == [])
+    }
+
+    @Test func `the handshakes of scanners are no issue`() {
+        var harness = ClientHarness()
+        let scanners: [Traffic] = (1...3).map { .unauthenticated($0, RequestWatch.tlsNotOffered) }
+        #expect(harness.run(600, scanners) == [])
+    }
+
     @Test func `a flood of unauthenticated hosts evicts no client`() {
         var harness = ClientHarness()
         let flood = (0..<2000).map { Traffic(token: nil, host: "\($0)", failed: 1, cause: "x") }

@@ -104,6 +104,20 @@ import Testing
         #expect(server.state == .applied && server.rollout.problem == nil && server.restarts == 2)
     }
 
+    @Test(arguments: [true, false])
+    func `are undone for an issue of clients only if that is new`(isNew: Bool) {
+        var server = Server(["http.plaintext": "true"])
+        if !isNew { server.facts.issues = ["requests_refused"] }
+        server.run(seconds: 3)
+        server.facts.isRefusingClient = true
+        server.run(seconds: 30)
+        #expect(server.state == .trying)
+        server.facts.issues = ["requests_refused"]
+        server.run(seconds: 70)
+        #expect(server.state == (isNew ? .failed : .applied))
+        #expect(server.rollout.running.isEmpty == isNew)
+    }
+
     @Test func `that lock clients out are tried once, and others ever more seldom`() {
         var final = Server(["http.urls": "http://10.0.0.1:1"], breaking: [.urls])
         var doubtful = Server(proxy, breaking: [.wan])

@@ -11,7 +11,7 @@ struct FleetStatus: AsyncParsableCommand {
             Run this against a central server. Exits with 2 until everything is applied.
 
               applied      The server runs with the declared settings, or its own override them.
-              pending      It has not confirmed the change, perhaps because it is offline.
+              pending      It has not confirmed the change: it may be offline, or yet to join.
               waiting      It waits for its turn, or for its link to the centre.
               trying       It has restarted with the new settings.
               failed       It runs with its last working settings.
@@ -26,6 +26,7 @@ struct FleetStatus: AsyncParsableCommand {
         let settings: FleetChangesView.Status
         let reason: String?
         let upgrade: UpgradeStatus.State?
+        let running: String?
 
         var name: String { "\(site)/\(node)" }
     }
@@ -33,25 +34,44 @@ struct FleetStatus: AsyncParsableCommand {
     @OptionGroup var output: Output
     @OptionGroup var connection: Connection
 
+    /// The servers of the last fleet file that are not members.
+    private func absentServers(of fleet: FleetOverview) -> [Row] {
+        guard !fleet.isPartial else { return [] }
+        let prefix: String = "server "
+        let declared: [String] = FleetMemory(fleet.state).names.filter { $0.hasPrefix(prefix) }
+            .map { String($0.dropFirst(prefix.count)) }
+        return Set(declared).subtracting(fleet.servers.map(\.name)).sorted().compactMap { name in
+            let parts: [String] = name.split(separator: "/").map(String.init)
+            guard parts.count == 2 else { return nil }
+            return Row(
+                site: parts[0], node: parts[1], settings: .pending,
+                reason: "it is in the fleet file, but has not joined", upgrade: nil, running: nil)
+        }
+    }
+
     func run() async throws {
         let client: NodeClient = try connection.client()
         try await output.show {
             let fleet = try await FleetOverview(client)
-            let upgrades: [String: UpgradeStatus.State] = try await UpgradeStatus.servers(
+            let upgrades: [String: UpgradeStatus.Server] = try await UpgradeStatus.servers(
                 client, members: fleet.servers)
-            let rows: [Row] = fleet.servers.map {
+            let members: [Row] = fleet.servers.map {
                 Row(
                     site: $0.site, node: $0.node, settings: $0.settingsStatus ?? .unknown,
-                    reason: $0.settingsReason, upgrade: upgrades["\($0.site)/\($0.node)"])
+                    reason: $0.settingsReason, upgrade: upgrades[$0.name]?.state,
+                    running: upgrades[$0.name]?.running)
             }
+            let rows: [Row] = members + absentServers(of: fleet)
             try output.list(rows, json: ["servers": rows], name: \.name) {
                 output.table(
-                    ["SERVER", "UPGRADE", "SETTINGS", "REASON"],
-                    rows.map {
-                        [
-                            $0.name, $0.upgrade?.rawValue ?? "-", $0.settings.rawValue,
-                            $0.reason ?? "-",
+                    ["SERVER"] + UpgradeStatus.atTerminal("RUNNING") + [
+                        "UPGRADE", "SETTINGS", "REASON",
+                    ],
+                    rows.map { (row: Row) -> [String] in
+                        let rest: [String] = [
+                            row.upgrade?.rawValue ?? "-", row.settings.rawValue, row.reason ?? "-",
                         ]
+                        return [row.name] + UpgradeStatus.atTerminal(row.running) + rest
                     })
             }
             let isApplied: Bool = rows.allSatisfy {

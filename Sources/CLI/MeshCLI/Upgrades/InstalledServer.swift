@@ -23,7 +23,7 @@ struct InstalledServer {
     @discardableResult
     func report(_ installation: Installation?) async throws -> UpgradeOffer {
         try await checkIn(
-            installation?.phase ?? .received, of: installation?.release,
+            installation?.reportedPhase ?? .received, of: installation?.release,
             reason: installation?.reason)
     }
 
@@ -46,34 +46,14 @@ struct InstalledServer {
         return try InstallerDirectory.trust.adopt(offered) ? offered : pinned
     }
 
-    /// Reads a file of a verified release into memory, where the server can no longer change it.
-    func file(_ name: String, of release: Release) async throws -> [UInt8] {
-        try await request { client in
-            let mismatch = Failure("the server's files do not match the signed release")
-            guard let encoded = try await client.manifest("\(release.manifest)"),
-                Manifest.id(ofManifest: encoded) == release.manifest
-            else { throw mismatch }
-            let manifest = try Manifest(decoding: encoded)
-            guard let file = manifest.files.first(where: { $0.path == name }) else {
-                throw Failure("the release has no \(name); publish it together with the others")
-            }
-            let indexes = Dictionary(zip(Layout(manifest).chunks.map(\.id), 0...)) { $1 }
-            var bytes: [UInt8] = []
-            for chunk in file.chunks {
-                guard let index = indexes[chunk.id] else { throw mismatch }
-                let piece = try await client.chunks("\(release.manifest)", index..<(index + 1))
-                guard Manifest.id(of: piece) == chunk.id else { throw mismatch }
-                bytes += piece
-            }
-            return bytes
-        }
-    }
-
     /// Why the server would fail after a restart whatever the package; nil if nothing says so.
-    func obstacle() async throws -> String? {
+    func obstacle(to installation: Installation) async throws -> String? {
         try await request { client in
             if let reason = try await client.unreadiness() { return reason }
             let status: StatusView = try await client.status()
+            if installation.isPostponed == true, status.centreReachable != true {
+                return "waiting for the centre"
+            }
             return status.issues?.first {
                 $0.code == "settings_invalid" && $0.subject == "\(status.site)/\(status.node)"
             }?.message
@@ -84,12 +64,20 @@ struct InstalledServer {
         try await request { try await $0.status().centreReachable == true }
     }
 
+    /// The codes of the server's own health issues.
+    func issues() async throws -> Set<String> {
+        let status: StatusView = try await request { try await $0.status() }
+        let name: String = "\(status.site)/\(status.node)"
+        return Set((status.issues ?? []).filter { $0.subject == name }.map(\.code))
+    }
+
     func restart(for installation: Installation) async throws -> Installation.Outcome {
         try HostCommand.attempt(["systemctl", "stop", Self.unit])
         // This also resets the count of restarts.
         try HostCommand.attempt(["systemctl", "reset-failed", Self.unit])
         try HostCommand.attempt(["systemctl", "start", "--no-block", Self.unit])
-        var watch = StartWatch(needsCentre: installation.needsCentre)
+        var watch = StartWatch(
+            needsCentre: installation.needsCentre, issuesBefore: installation.issuesBefore)
         let start: ContinuousClock.Instant = .now
         while true {
             try await Task.sleep(for: .seconds(2))
@@ -116,7 +104,7 @@ struct InstalledServer {
             if let reason = try await request({ try await $0.unreadiness() }) {
                 return .unready(reason)
             }
-            return .ready(reachesCentre: try await reachesCentre())
+            return .ready(reachesCentre: try await reachesCentre(), issues: try await issues())
         } catch {
             return .unready((error as? Problem)?.detail ?? "it does not respond")
         }

@@ -25,7 +25,7 @@ struct Installer {
         let release: Release? = try await offeredRelease(after: last)
         try await server.report(last)
         guard let release else { return }
-        var installation = Installation(release)
+        var installation = Installation(release, after: last)
         if let last, last.release == installation.release { installation = last }
         if installation.isFinished { return }
         do {
@@ -62,11 +62,21 @@ struct Installer {
         guard let current = try DebianPackage.installed() else {
             throw Failure("the package is not completely installed; run 'dpkg --audit' on it")
         }
-        guard try current.isOlder(than: installation.version) else { return installation.skip() }
+        guard current.version != installation.version else { return installation.skip() }
+        guard
+            try current.isOlder(than: installation.version)
+                || installation.takesBack(current.version)
+        else {
+            throw Failure(
+                "it keeps the newer \(current.version), which no release gave it; publish that version, or install \(installation.version) by hand"
+            )
+        }
         if installation.needsPreparing(at: now) {
             try InstallerDirectory.save(installation)
             let file: String = InstallerDirectory.newPackage
-            let bytes: [UInt8] = try await server.file(current.fileName, of: release)
+            let bytes: [UInt8] = try await server.request {
+                try await $0.verifiedFile(current.fileName, of: release)
+            }
             try DataDirectory.write(bytes, to: file, mode: 0o644)
             let new = try DebianPackage(file: file)
             guard new.fileName == current.fileName, new.version == installation.version else {
@@ -79,12 +89,15 @@ struct Installer {
         guard installation.phase == .prepared, try await server.report(installation).isDue else {
             return
         }
-        if let reason = try await server.obstacle() { return installation.wait(because: reason) }
+        if let reason = try await server.obstacle(to: installation) {
+            return installation.wait(because: reason)
+        }
         do {
             if try await takeTurn(for: &installation) {
                 try InstallerDirectory.keepPrevious(current)
                 return installation.begin(
-                    replacing: current.version, reachesCentre: try await server.reachesCentre())
+                    replacing: current.version, reachesCentre: try await server.reachesCentre(),
+                    issues: try await server.issues())
             }
         } catch {
             try await endTurn()

@@ -103,6 +103,8 @@ package struct RolloutMember: Sendable {
     /// Whether the server belongs to a shard of the centre. Such a server downloads a release
     /// before its own stage opens, to pass the files on to the sites of earlier stages.
     let isShard: Bool
+    /// The codes of the health issues that it reports; nil if it is unreachable or silent.
+    package var issues: Set<String>? = []
 
     package init(
         node: NodeID, site: String, groups: [String], isCoordinator: Bool, isShard: Bool = false

@@ -4,7 +4,7 @@ internal import MeshCore
 internal import MeshTrust
 
 /// A central server's part in staged rollouts: it opens the next stage once the previous one has
-/// been healthy for the hold time, and halts the rollout if a server there rejects the release.
+/// run the release with success for the hold time, and halts the rollout if it fails on a server.
 /// A stage without servers lasts the hold time too, in which an operator can correct a mistake.
 ///
 /// In a sharded centre each shard sees only its own sites, so a stage opens once all have voted.
@@ -13,6 +13,7 @@ struct StageCoordinator: Sendable {
     private static let retryDelay = Duration.seconds(5)
 
     private var healthySince: [StageDecision: (time: Instant, isEmpty: Bool)] = [:]
+    private var holds: [StageDecision: [NodeID: ServerHold]] = [:]
     private var writtenAt: [StageDecision: Instant] = [:]
 
     /// The ranges of sites that this server's shard owns; nil if it sees every site.
@@ -29,35 +30,49 @@ struct StageCoordinator: Sendable {
     ) -> [StageDecision] {
         var healthy: [StageDecision: (time: Instant, isEmpty: Bool)] = [:]
         var decisions: [StageDecision] = halts
+        let earlierHolds: [StageDecision: [NodeID: ServerHold]] = holds
+        if pending.isEmpty || !fleet.isEmpty { holds = [:] }
         // The fleet always includes this server, so an empty list means that it could not be read.
         for (release, stage) in pending where !fleet.isEmpty {
             let (channel, number) = (release.channel, release.number)
             let previous: [RolloutMember] = fleet.filter { $0.stage(in: release) == stage - 1 }
+            let opening = StageDecision(channel: channel, release: number, stage: stage)
             for range in owned ?? [.all] {
-                let reports: [ChannelProgress?] = previous.filter { range.contains(site: $0.site) }
-                    .map { member in statuses[member.node]?.first { $0.channel == channel } }
+                let members: [RolloutMember] = previous.filter { range.contains(site: $0.site) }
+                let reports: [ChannelProgress?] = members.map { member in
+                    statuses[member.node]?.first { $0.channel == channel }
+                }
+                var servers: [NodeID: ServerHold] = [:]
+                for (member, status) in zip(members, reports) {
+                    var hold: ServerHold = earlierHolds[opening]?[member.node] ?? ServerHold()
+                    hold.observe(status, issues: member.issues, of: release)
+                    servers[member.node] = hold
+                }
                 if reports.isEmpty, isRefilling { continue }
                 let vote = owned.map { _ in
                     StageDecision.Vote(range: range, isEmpty: reports.isEmpty)
                 }
                 let approval = StageDecision(
                     channel: channel, release: number, stage: stage, vote: vote)
-                // Only a failed probe halts the rollout. Other failures, such as a full disk, say
-                // nothing about the release and merely delay the stage.
-                if reports.contains(where: { $0?.phase == .refused && $0?.target == number }) {
+                // Other failures than these, such as a full disk, say nothing about the release and
+                // merely delay the stage.
+                if reports.contains(where: { $0?.phase == .refused && $0?.target == number })
+                    || servers.values.contains(where: \.hasFailed)
+                {
                     let halt = StageDecision(channel: channel, release: number, stage: nil)
                     if !decisions.contains(halt) { decisions.append(halt) }
-                } else if reports.allSatisfy({ Self.hasVerified(number, $0) }) {
+                } else if servers.values.allSatisfy({ $0.verdict != .pending }) {
                     // The time for which a stage was empty does not count as a test.
                     let earlier = healthySince[approval]
                     let since = earlier?.isEmpty == reports.isEmpty ? earlier?.time ?? now : now
                     healthy[approval] = (time: since, isEmpty: reports.isEmpty)
                     if now.since(since) >= .seconds(release.holdSeconds) {
-                        decisions.append(approval)
+                        for member in members { servers[member.node]?.endHoldTime() }
+                        if servers.values.allSatisfy(\.hasPassed) { decisions.append(approval) }
                     }
                 }
+                holds[opening, default: [:]].merge(servers) { $1 }
             }
-            let opening = StageDecision(channel: channel, release: number, stage: stage)
             if Self.isApproved(opening, by: recorded) { decisions.append(opening) }
         }
         healthySince = healthy
@@ -73,12 +88,5 @@ struct StageCoordinator: Sendable {
             ($0.channel, $0.release, $0.stage) == (opening.channel, opening.release, opening.stage)
         }.compactMap(\.vote)
         return SiteRange.all.isCovered(by: votes.map(\.range))
-    }
-
-    /// Whether a server serves the release and has passed its health check. A later `target` also
-    /// proves that, because a server reports one only after the check.
-    private static func hasVerified(_ release: ReleaseNumber, _ status: ChannelProgress?) -> Bool {
-        guard let status, status.active == release, !status.phase.isFailure else { return false }
-        return status.phase == .active || status.target > release
     }
 }

@@ -32,6 +32,8 @@ package struct Installation: Codable, Equatable, Sendable {
         case broken(String)
         case exits
         case unhealthy(String)
+        /// The server works, but has lost the centre.
+        case offline
     }
 
     package enum Refusal: Error, Equatable {
@@ -40,6 +42,7 @@ package struct Installation: Codable, Equatable, Sendable {
     }
 
     private static let attemptsMax: Int = 3
+    private static let earlierVersionsMax: Int = 32
     private static let retrySeconds: Double = 900
 
     package let release: String
@@ -51,10 +54,21 @@ package struct Installation: Codable, Equatable, Sendable {
     private var mayHaveMigrated: Bool = false
     private var attempts: Int = 0
     private var blockedAt: Double = 0
+    /// The codes of the server's health issues when the installation began.
+    package private(set) var issuesBefore: Set<String>?
+    /// How often the new version has lost the centre.
+    private var outages: Int?
+    /// Whether the previous version is restored only until the centre is back.
+    package private(set) var isPostponed: Bool?
+    /// The versions of the lower-numbered releases that this installer has verified.
+    private var earlierVersions: [String]?
 
-    package init(_ release: Release) {
+    package init(_ release: Release, after last: Installation? = nil) {
         self.release = release.number.description
         version = release.message
+        guard let last else { return }
+        let others: [String] = (last.earlierVersions ?? []).filter { $0 != last.version }
+        earlierVersions = Array((others + [last.version]).suffix(Self.earlierVersionsMax))
     }
 
     /// Verifies a release from the server, which is not trusted, against the pinned root document.
@@ -77,12 +91,23 @@ package struct Installation: Codable, Equatable, Sendable {
     /// A new version that loses the centre could not be corrected from there.
     package var needsCentre: Bool { phase == .installing && reachedCentre }
 
+    /// A server reports `restoring` as a failure, which would halt the rollout.
+    package var reportedPhase: Phase {
+        isPostponed == true && phase.changesHost ? .installing : phase
+    }
+
     /// - Parameter now: seconds on the wall clock, which may also have been set back.
     package func needsPreparing(at now: Double) -> Bool {
         phase == .received || (phase == .blocked && abs(now - blockedAt) >= Self.retrySeconds)
     }
 
-    /// Records that the host already has this version or a later one.
+    /// Whether this release may replace a higher version. Only an earlier release of that version
+    /// proves that this one takes it back, and is not merely older than the host's package.
+    package func takesBack(_ installed: String) -> Bool {
+        earlierVersions?.contains(installed) == true
+    }
+
+    /// Records that the host already has exactly this version.
     package mutating func skip() { enter(.installed) }
 
     package mutating func wait(because reason: String = "") { enter(.prepared, reason) }
@@ -92,10 +117,14 @@ package struct Installation: Codable, Equatable, Sendable {
         blockedAt = now
     }
 
-    package mutating func begin(replacing version: String, reachesCentre: Bool) {
+    package mutating func begin(
+        replacing version: String, reachesCentre: Bool, issues: Set<String> = []
+    ) {
         enter(.installing)
         previousVersion = version
-        reachedCentre = reachesCentre
+        reachedCentre = reachesCentre || isPostponed == true
+        isPostponed = nil
+        issuesBefore = issues
         attempts = 1
     }
 
@@ -116,12 +145,21 @@ package struct Installation: Codable, Equatable, Sendable {
         case (.installing, .broken(let cause)): giveUp("is broken: \(cause)")
         case (.installing, .exits):
             mayHaveMigrated = true
-            giveUp("does not start")
+            let isOlder: Bool = SoftwareVersion(version) < SoftwareVersion(previousVersion)
+            giveUp("does not start" + (isOlder ? ", probably because the data is too new" : ""))
         case (.installing, .unhealthy(let cause)):
             mayHaveMigrated = true
             giveUp("is unhealthy: \(cause)")
+        case (.installing, .offline):
+            mayHaveMigrated = true
+            outages = (outages ?? 0) + 1
+            isPostponed = outages ?? 0 < Self.attemptsMax
+            giveUp("is unhealthy: it does not reach the centre")
         case (_, .untouched), (.restoring, .broken): break
         case (.restoring, .exits) where mayHaveMigrated: phase = .reinstating
+        case (.restoring, _) where isPostponed == true:
+            block(because: "\(version) did not reach the centre, and is tried again later", at: now)
+        case (.reinstating, .healthy) where isPostponed == true: enter(.installed)
         case (.restoring, _): enter(.failed, "\(reason); restored \(previousVersion)")
         case (.reinstating, _):
             enter(.failed, "\(reason); it stays, because \(previousVersion) no longer starts")

@@ -6,19 +6,23 @@ package struct StartWatch: Sendable {
         /// The service manager has given up.
         case stopped
         case unready(String)
-        case ready(reachesCentre: Bool)
+        case ready(reachesCentre: Bool, issues: Set<String> = [])
     }
 
     private static let restartsMax: Int = 3
-    private static let steadyTime: Duration = .seconds(30)
     /// This includes a migration of the database.
     private static let timeout: Duration = .seconds(600)
 
+    private let issuesBefore: Set<String>
     private var awaitsCentre: Bool
     private var restarts: Int = 0
     private var readySince: Duration?
 
-    package init(needsCentre: Bool) { awaitsCentre = needsCentre }
+    /// - Parameter issuesBefore: nil if they are unknown, so that no issue counts as new.
+    package init(needsCentre: Bool, issuesBefore: Set<String>? = nil) {
+        awaitsCentre = needsCentre
+        self.issuesBefore = issuesBefore ?? StepVerdict.clientIssues
+    }
 
     /// Returns nil until the outcome is known.
     ///
@@ -35,12 +39,19 @@ package struct StartWatch: Sendable {
         case .unready(let reason):
             readySince = nil
             return isLate ? .unhealthy(reason) : nil
-        case .ready(let reachesCentre):
+        case .ready(let reachesCentre, let issues):
             let since: Duration = readySince ?? elapsed
             readySince = since
             if reachesCentre { awaitsCentre = false }
-            if awaitsCentre { return isLate ? .unhealthy("it does not reach the centre") : nil }
-            return elapsed - since >= Self.steadyTime ? .healthy : nil
+            let verdict = StepVerdict(
+                isRunning: elapsed - since >= StepVerdict.observationTime,
+                isReporting: !awaitsCentre, issues: issues, before: issuesBefore)
+            switch verdict {
+            case .succeeded: return .healthy
+            case .pending: return nil
+            case .postponed: return isLate ? .offline : nil
+            case .failed(let issue): return .unhealthy("it has the new issue \(issue)")
+            }
         }
     }
 }

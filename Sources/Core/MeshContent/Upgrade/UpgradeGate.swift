@@ -34,6 +34,9 @@ package struct UpgradeGate: Sendable {
 
     /// A release of this channel holds Debian packages, and its message is their version.
     package static let channel: String = "holdfast.upgrade"
+    /// The message of a release that pauses the rollout, by superseding it and reaching no server.
+    /// No package has this version, so no installer can be made to install that release.
+    package static let pause: String = "paused"
     /// Other servers recognise these two reasons, so they are part of the protocol.
     private static let installing: String = "installing"
     private static let starting: String = "starting"
@@ -64,7 +67,11 @@ package struct UpgradeGate: Sendable {
         let status: ChannelProgress? = statuses.first { $0.channel == Self.channel }
         failures[node] = status?.phase == .refused ? status?.target : nil
         busy.remove(node)
-        if [Self.installing, Self.starting].contains(status?.reason) { busy.insert(node) }
+        if Self.mayBeInstalling(status) { busy.insert(node) }
+    }
+
+    static func mayBeInstalling(_ status: ChannelProgress?) -> Bool {
+        [installing, starting].contains(status?.reason)
     }
 
     /// Returns nil if the release is installed, or if a later one has taken its place.
@@ -72,18 +79,19 @@ package struct UpgradeGate: Sendable {
     {
         let phase: Installation.Phase? = last?.release == release.number ? last?.phase : nil
         let hasFailed: Bool = [.restoring, .reinstating, .failed].contains(phase)
-        let isSuperseded: Bool = catalog.releases.contains {
+        let later: [Release] = catalog.releases.filter {
             $0.number > release.number && !catalog.isHalted($0)
         }
+        let isSuperseded: Bool = !later.isEmpty
         let isSilent: Bool = deadline.map { $0 <= time.monotonic } ?? false
-        if let last, hasFailed, !isSuperseded {
+        if let last, hasFailed, later.allSatisfy({ $0.message == Self.pause }) {
             return Verdict(phase: .refused, reason: last.reason)
         }
         if last?.phase.changesHost == true { return .waiting(Self.installing) }
         if last == nil, !isSilent { return .waiting(Self.starting) }
         if phase == .installed || isSuperseded { return nil }
         guard let last, !isSilent else {
-            if runs(atLeast: release.message) { return nil }
+            if version == release.message { return nil }
             return .blocked(
                 "no installer runs there; run 'meshctl upgrade enable' on it, or upgrade it by hand"
             )
@@ -116,12 +124,6 @@ package struct UpgradeGate: Sendable {
         }
         let reason: String = checkIn.reason.isEmpty ? "waiting for its turn" : checkIn.reason
         return Verdict(phase: .ready, reason: reason, isDue: true)
-    }
-
-    /// A part that is not a number counts as later, because only dpkg could compare it.
-    private func runs(atLeast wanted: String) -> Bool {
-        let own: [Int] = version.split(separator: ".").map { Int($0) ?? 0 }
-        return !own.lexicographicallyPrecedes(wanted.split(separator: ".").map { Int($0) ?? .max })
     }
 }
 

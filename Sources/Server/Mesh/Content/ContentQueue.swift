@@ -48,6 +48,7 @@ final class ContentQueue: Sendable {
     private let corruptFiles = Mutex<[Digest: Set<Int>]>([:])
     /// Keeps ticks from piling up behind a stalled disk.
     private let isTickQueued = Atomic<Bool>(false)
+    private let isFleetNeeded: Atomic<Bool> = Atomic(false)
     private let isReloadQueued: Atomic<Bool> = Atomic(false)
     private let probeCommand: String?
     let probeOrigin: Mutex<String?> = Mutex(nil)
@@ -317,13 +318,21 @@ final class ContentQueue: Sendable {
     ///   - sitePeers: the other live servers of this site.
     ///   - gone: the servers that left or were replaced.
     ///   - owned: the sites that this server's shard of the centre owns; nil if it sees every site.
-    func tick(_ sitePeers: [NodeID], gone: Set<NodeID>, owned: [SiteRange]?) {
+    ///   - issues: lists the issue codes of each reporting server, which only a rollout needs.
+    func tick(
+        _ sitePeers: [NodeID], gone: Set<NodeID>, owned: [SiteRange]?,
+        issues: () -> [NodeID: Set<String>]
+    ) {
         if isTickQueued.exchange(true, ordering: .relaxed) { return }
+        let reported: [NodeID: Set<String>] =
+            isFleetNeeded.load(ordering: .relaxed) ? issues() : [:]
         perform { worker in
             self.isTickQueued.store(false, ordering: .relaxed)
             var fleet: [RolloutMember] = []
             worker.wallClock.reading = self.clockReading.withLock { $0 }
-            if worker.rollout.needsFleet(at: worker.time) {
+            let needsFleet: Bool = worker.rollout.needsFleet(at: worker.time)
+            self.isFleetNeeded.store(needsFleet, ordering: .relaxed)
+            if needsFleet {
                 let missing: MissingRecords = self.store.accessScopes.missingRecords
                 worker.submit(.refilling(missing.mayAffect(NamespacePolicy.scope)))
                 // After a failed read the fleet is empty, so no staged rollout advances this time.
@@ -333,6 +342,7 @@ final class ContentQueue: Sendable {
                     } ?? []
                 fleet = certificates.filter { !gone.contains($0.node) }
                     .map(self.store.fleetConfig.state.withCurrentGroups).map { RolloutMember($0) }
+                for index in fleet.indices { fleet[index].issues = reported[fleet[index].node] }
                 worker.submit(.owns(owned))
             }
             if self.records.withLock({ $0.needsFullRead }) {

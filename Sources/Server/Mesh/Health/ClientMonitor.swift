@@ -32,13 +32,15 @@ package final class ClientMonitor: Sendable {
 
     private let store: StoreReader
     private let disk: DiskMonitor
+    private let directory: String
     private let clock: any NodeClock
     private let intervalNumber: Atomic<Int> = Atomic(0)
     private let urlChecks: Atomic<Int> = Atomic(0)
     private let tally: Mutex<RequestCounts> = Mutex(RequestCounts())
     private let state: Mutex<ClientFacts> = Mutex(ClientFacts())
 
-    init(store: StoreReader, disk: DiskMonitor, clock: any NodeClock) {
+    init(store: StoreReader, disk: DiskMonitor, directory: String, clock: any NodeClock) {
+        self.directory = directory
         self.store = store
         self.disk = disk
         self.clock = clock
@@ -78,6 +80,11 @@ package final class ClientMonitor: Sendable {
         }
     }
 
+    package func countTLSHandshake(from host: String) {
+        count(
+            .unauthenticated, at: host, isWrite: false, failure: (RequestWatch.tlsNotOffered, nil))
+    }
+
     package func record(failingURL: (url: String, cause: String)?) {
         state.withLock { $0.failingURL = failingURL }
         urlChecks.wrappingAdd(1, ordering: .sequentiallyConsistent)
@@ -99,6 +106,10 @@ package final class ClientMonitor: Sendable {
 
     /// Runs until the task is cancelled. Blocks on the disk.
     func run() async {
+        var known = KnownClients(in: directory)
+        let hosts: Set<String> =
+            store.attempt("read the list of clients") { try known.load() } ?? []
+        state.withLock { $0.requests.remember(hosts, at: clock.now) }
         while (try? await clock.sleep(for: RequestWatch.interval)) != nil {
             let ended: RequestCounts = tally.withLock { exchange(&$0, with: RequestCounts()) }
             intervalNumber.wrappingAdd(1, ordering: .relaxed)
@@ -106,7 +117,10 @@ package final class ClientMonitor: Sendable {
             state.withLock {
                 $0.requests.add(hasHostFault ? RequestCounts() : ended, at: clock.now)
             }
-            if !hasHostFault { store.attempt("read the expiry of tokens") { try readTokens() } }
+            if hasHostFault { continue }
+            store.attempt("read the expiry of tokens") { try readTokens() }
+            let current: Set<String> = state.withLock { $0.requests.knownHosts }
+            store.attempt("save the list of clients") { try known.save(current) }
         }
     }
 

@@ -80,6 +80,7 @@ struct HealthText {
         case "unknown_namespace": "correct the application, or run: meshctl namespace create"
         case "exists": "give the client unused keys; a reinstalled one may be repeating its numbers"
         case "host_refused": "add the name that the clients use to http.hosts"
+        case RequestWatch.tlsNotOffered: "remove http.plaintext, or give the clients http: URLs"
         case let code:
             "see the response in the application's log"
                 + (ErrorCode(rawValue: code).map { " (\($0.entry.meaning))" } ?? "")

@@ -82,8 +82,25 @@ struct EngineLoop {
         let summary = engine.membership.summary
         let owned = shards.update(engine.partitions, gateway: engine.membership.gateway)
         if let reading = engine.clockReading(now: clock.now) { content.setClock(reading) }
-        content.tick(summary.neighbours, gone: summary.departed, owned: owned)
+        content.tick(summary.neighbours, gone: summary.departed, owned: owned) {
+            reportedIssues(engine)
+        }
         handle.post(.downloading(content.downloads))
+    }
+
+    /// The codes of each server's own issues, if it is up and its report is fresh.
+    private func reportedIssues(_ engine: Engine) -> [NodeID: Set<String>] {
+        func codes(_ issues: [ReportedIssue]) -> Set<String> {
+            Set(issues.filter(\.subject.isEmpty).map(\.code))
+        }
+        let now: Instant = clock.now
+        var issues: [NodeID: Set<String>] = [:]
+        for (node, entry) in engine.reports.all
+        where entry.isFresh(now: now) && engine.membership.member(node)?.state == .alive {
+            issues[node] = codes(entry.report.content.issues)
+        }
+        issues[own.node] = codes(engine.reports.own?.report.content.issues ?? [])
+        return issues
     }
 
     private func neighbours(_ engine: Engine) -> Neighbours {

@@ -66,7 +66,7 @@ final class NodeParts: Sendable {
         disk = DiskMonitor(
             writer: store.writer, directory: configuration.directory, logger: logger, clock: clock
         ) { [engine] in engine.post(.hostState($0)) }
-        clients = ClientMonitor(store: store.reader, disk: disk, clock: clock)
+        clients = ClientMonitor(store: store.reader, disk: disk, directory: directory, clock: clock)
         rejections = RejectionMonitor(logger: logger, clock: clock)
         content = try ContentQueue(
             writer: store.writer, settings: configuration.content, logger: logger,

@@ -149,11 +149,13 @@ struct SettingsAgent: Sendable {
         let remote: [Member] = members.filter { $0.isCentral != own.ticket.isCentral }
         facts.isCentral = own.ticket.isCentral
         facts.hasWAN = !remote.isEmpty
-        facts.areURLsFailing = clients.failingURL != nil
+        facts.issues = Set(
+            clients.issues(of: own.ticket.fullName, at: snapshot.at).map(\.code.rawValue))
+        facts.isRefusingClient = clients.requests.isRefusingKnownHost(at: sources.clock.now)
         let conditions: [SettingsTrial.Condition: Bool] = [
             .listening: true,
             .ready: await readiness.unreadyReason() == nil,
-            .urls: hasCheckedURLs && !facts.areURLsFailing,
+            .urls: hasCheckedURLs,
             .neighbour: neighbours.contains(where: \.isLinked),
             .wan: facts.isCentral
                 ? remote.contains { $0.state == .alive } : snapshot.centre == .reachable,

@@ -53,7 +53,10 @@ package struct SettingsRollout: Sendable {
 
     package struct Facts: Sendable {
         package var met: Set<SettingsTrial.Condition> = []
-        package var areURLsFailing: Bool = false
+        /// The codes of the server's health issues that concern clients.
+        package var issues: Set<String> = []
+        /// Whether a former client has just been refused, which may yet become an issue.
+        package var isRefusingClient: Bool = false
         package var isCentral: Bool = false
         /// Whether the mesh has a server that could meet the condition `wan`.
         package var hasWAN: Bool = false
@@ -150,7 +153,7 @@ package struct SettingsRollout: Sendable {
     }
 
     package mutating func step(_ facts: Facts, uptime: Duration) -> Action {
-        switch trial?.verdict(met: facts.met, uptime: uptime) {
+        switch trial?.verdict(facts, uptime: uptime) {
         case .open: return report(.trying, .needTurn)
         case .failed(let failure): return .revert(SettingsLaunch(failure: failure))
         case .passed:

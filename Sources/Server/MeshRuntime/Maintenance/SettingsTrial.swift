@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshContent
+
 /// Why declared settings are not in use.
 package struct SettingsFailure: Codable, Equatable, Sendable {
     package let reason: String
@@ -15,7 +17,10 @@ package struct SettingsFailure: Codable, Equatable, Sendable {
 /// What a server must show after a start with new settings, before it keeps them.
 package struct SettingsTrial: Codable, Equatable, Sendable {
     package enum Condition: String, Codable, CaseIterable, Sendable {
-        case listening, ready, urls, neighbour
+        case listening, ready
+        /// The server has checked its URLs for long enough to report one that fails.
+        case urls
+        case neighbour
         /// A shop reaches the centre, or the centre reaches a shop.
         case wan
         /// The server has its own link to the centre. Any other path would hide a wrong proxy.
@@ -44,6 +49,8 @@ package struct SettingsTrial: Codable, Equatable, Sendable {
     package static let durationMin: Duration = .seconds(3)
 
     package private(set) var required: Set<Condition>
+    /// Nil if no issue counts as new. An earlier version may have begun the trial.
+    private var issuesBefore: Set<String>?
 
     init(requiring required: Set<Condition>) { self.required = required }
 
@@ -53,10 +60,9 @@ package struct SettingsTrial: Codable, Equatable, Sendable {
         func changes(_ prefixes: String...) -> Bool {
             names.contains { prefixes.contains(where: $0.hasPrefix) }
         }
+        issuesBefore = facts.issues
         required = facts.met.intersection([.ready]).union([.listening])
-        if changes("http.listen", "http.urls", "http.hosts", "http.plaintext", "site."),
-            !facts.areURLsFailing
-        {
+        if changes("http.listen", "http.urls", "http.hosts", "http.plaintext", "site.") {
             required.insert(.urls)
         }
         guard changes("mesh.", "discovery.") else { return }
@@ -66,12 +72,24 @@ package struct SettingsTrial: Codable, Equatable, Sendable {
         if changes("mesh.proxy"), !facts.isCentral { required.insert(.uplink) }
     }
 
-    func verdict(met: Set<Condition>, uptime: Duration) -> Verdict {
-        let unmet: Set<Condition> = required.subtracting(met)
-        guard let first: Condition = Condition.allCases.first(where: unmet.contains) else {
-            return uptime < Self.durationMin ? .open : .passed
+    func verdict(_ facts: SettingsRollout.Facts, uptime: Duration) -> Verdict {
+        let unmet: Set<Condition> = required.subtracting(facts.met)
+        let step = StepVerdict(
+            isRunning: unmet.isDisjoint(with: [.listening, .ready, .urls]),
+            isReporting: unmet.isEmpty, issues: facts.issues,
+            before: issuesBefore ?? StepVerdict.clientIssues)
+        switch step {
+        case .succeeded:
+            let isInDoubt: Bool = facts.isRefusingClient && required.contains(.urls)
+            return uptime < (isInDoubt ? Self.timeout : Self.durationMin) ? .open : .passed
+        case .failed(let issue):
+            if uptime < StepVerdict.observationTime { return .open }
+            let failure = SettingsFailure("it had the new issue \(issue)", attemptsMax: 2)
+            return .failed(issue == "url_failing" ? Condition.urls.failure : failure)
+        case .pending, .postponed:
+            let first: Condition = Condition.allCases.first(where: unmet.contains) ?? .listening
+            return uptime < Self.timeout ? .open : .failed(first.failure)
         }
-        return uptime < Self.timeout ? .open : .failed(first.failure)
     }
 }
 

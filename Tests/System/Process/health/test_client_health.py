@@ -3,6 +3,7 @@
 
 import http.client
 import json
+import socket
 import time
 from contextlib import closing
 
@@ -40,6 +41,12 @@ def get_from(host, node, headers):
         return client.getresponse().status
 
 
+def begin_tls_from(host, node):
+    with socket.create_connection(("127.0.0.1", node.http_port), 30, (host, 0)) as client:
+        client.sendall(b"\x16\x03\x01\x00\x04\x01\x00\x00\x00")
+        assert client.recv(64).startswith(b"HTTP/1.1 400")
+
+
 def test_faults_of_clients_and_settings_are_reported(sandbox, mesh):
     settings = sandbox.path / "mesh.yaml"
     settings.write_text("content.keep: 3\n")
@@ -61,13 +68,16 @@ def test_faults_of_clients_and_settings_are_reported(sandbox, mesh):
 
     def faulty():
         harmless()
+        begin_tls_from("127.0.0.3", node)
         assert node.put("menu/a", "x", reader).status == 403
         assert "expired" in node.get("menu/a", expired).json()["detail"]
 
     settings.write_text("content.keep: hunter2\n")
     forbidden = "requests_refused", "forbidden"
     invalid = "settings_invalid", None
-    found = wait_for(node, forbidden, ("requests_refused", "token_expired"), invalid, traffic=faulty)
+    assert get_from("127.0.0.3", node, reader) in (200, 404)
+    refusals = forbidden, ("requests_refused", "token_expired"), ("requests_refused", "tls_not_offered")
+    found = wait_for(node, *refusals, invalid, traffic=faulty)
     assert "100 % of the writes with the token reader, such as in menu" in found[forbidden]["message"]
     assert f"content.keep is wrong in {settings}:1" in found[invalid]["message"]
     assert "hunter2" not in json.dumps(found[invalid])

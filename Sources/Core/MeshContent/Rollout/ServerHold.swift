@@ -1,0 +1,41 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+
+/// What a central server has seen of one server while its stage is being tested.
+struct ServerHold: Sendable {
+    /// Nil until the server has reported. The issues in its first report count as old.
+    private var issuesBefore: Set<String>?
+    private(set) var verdict: StepVerdict = .pending
+    /// Whether it has succeeded after the hold time, so that a stage's servers need not all be
+    /// online at once.
+    private(set) var hasPassed: Bool = false
+
+    mutating func observe(_ status: ChannelProgress?, issues: Set<String>?, of release: Release) {
+        let isRunning: Bool = Self.hasVerified(release.number, status)
+        // An upgrade's files are active long before the installer begins.
+        let hasBegun: Bool =
+            release.channel == UpgradeGate.channel
+            ? isRunning || UpgradeGate.mayBeInstalling(status) : status?.active == release.number
+        if let issues, issuesBefore == nil || !hasBegun {
+            issuesBefore = issues.union(issuesBefore ?? [])
+        }
+        verdict = StepVerdict(
+            isRunning: isRunning, isReporting: issues != nil, issues: issues ?? [],
+            before: issuesBefore ?? [])
+        if !isRunning { hasPassed = false }
+    }
+
+    mutating func endHoldTime() {
+        if verdict == .succeeded { hasPassed = true }
+    }
+
+    var hasFailed: Bool { if case .failed = verdict { true } else { false } }
+
+    /// Whether a server serves the release and has passed its probe. A later `target` also proves
+    /// that, because a server reports one only after the probe.
+    private static func hasVerified(_ release: ReleaseNumber, _ status: ChannelProgress?) -> Bool {
+        guard let status, status.active == release, !status.phase.isFailure else { return false }
+        return status.phase == .active || status.target > release
+    }
+}
