@@ -81,6 +81,8 @@ public struct ServerContentView: Codable, Sendable {
     public var reachable: Bool?
     /// The health issue behind the state `behind` or `failed`.
     public var issue: IssueView?
+    /// The version of Holdfast that the server last reported. Only the upgrade channel has it.
+    public var version: String?
 
     /// Creates an entry.
     public init(

@@ -111,9 +111,32 @@ def check_trust(host: Host) -> None:
     host.expect_run(first, "failed")
     host.sh("cd /var/lib/holdfast-upgrade; mv root~ root")
     host.expect_run("90.5", "installed")
-    say("a lower version is not installed")
+
+
+def check_way_back(host: Host) -> None:
+    say("a later release takes the host back, although dpkg was interrupted")
+    host.sh("touch /var/lib/dpkg/updates/0000")
     host.publish("90.0")
+    host.expect_run("90.0", "installed")
+    say("a version that no release named stays")
+    host.sh("sed -i 's/^Version:.*/Version: 91/' /tree/DEBIAN/control; dpkg-deb -Znone --build /tree /own.deb")
+    host.sh("dpkg --force-confold --install /own.deb")
+    host.publish("90.5", {"usr/bin/meshd": "[ ! -e /migrated ] && exec meshd.real"})
+    host.expect_run("91", "failed", "it keeps the newer 91")
+    host.sh("dpkg --force-confold --install /next.deb")
     host.expect_run("90.5", "installed")
+    say("an earlier version that cannot open the data is given up")
+    host.publish("90.0.1", {"usr/bin/meshd": "exit 1"})
+    host.expect_run("90.5", "failed", "the data is too new; restored 90.5")
+
+
+def check_clients(host: Host) -> None:
+    version = host.version()
+    say("a package that starts but serves no till is taken back")
+    run("ip", "address", "add", "10.77.0.10/32", "dev", "lo")
+    flags = "--http-listen 127.0.0.1:7373 --http-urls https://10.77.0.10:7373"
+    host.publish("90.5.1", {"usr/bin/meshd": f"exec meshd.real {flags}"})
+    host.expect_run(version, "failed", f"url_failing; restored {version}")
 
 
 def check_migration(host: Host) -> None:
@@ -148,6 +171,8 @@ def main() -> None:
             wait_for("the server", lambda: bool(host.sh("meshctl upgrade status -o json")))
             check_failures(host)
             check_trust(host)
+            check_way_back(host)
+            check_clients(host)
             check_migration(host)
             if arguments.hangs:
                 check_hangs(host)

@@ -35,9 +35,13 @@ NAT = """table ip router {
 }"""
 # Emulated servers run apt one after the other.
 ROLLOUT_SECONDS = 1200
+# With this in its place, the server starts and replicates, but no till can reach it.
+DEAF_SERVER = """#!/bin/sh
+exec /usr/bin/meshd.real "$@" --http-listen 127.0.0.1:7373 --http-urls "https://$(hostname -I | cut -d' ' -f1):7373"
+"""
 
 
-def repack(package: Path, target: Path, *, starts: bool) -> None:
+def repack(package: Path, target: Path, server: str = "") -> None:
     """Writes a later version of the package, with the name of `target` as its suffix."""
     root = target.with_suffix("")
     run("dpkg-deb", "--raw-extract", package, root)
@@ -46,8 +50,9 @@ def repack(package: Path, target: Path, *, starts: bool) -> None:
     # The console then shows what was installed, whatever the servers report.
     script = root / "DEBIAN/postinst"
     script.write_text(script.read_text().replace("\n", f"\nlogger configured-{target.stem}\n", 1))
-    if not starts:
-        run("install", "/bin/false", root / "usr/bin/meshd")
+    if server:
+        (root / "usr/bin/meshd").rename(root / "usr/bin/meshd.real")
+        run("install", "/dev/stdin", root / "usr/bin/meshd", stdin=server)
     run("dpkg-deb", "-Znone", "--build", root, target)
     shutil.rmtree(root)
 
@@ -103,14 +108,26 @@ def check_upgrades(centre: Guest, shop: Sequence[Guest], version: str) -> None:
     say("an upgrade")
     roll_out(centre, "1", ["installed", "installed"])
     expect("upgrades by dpkg", ["configured-1" in each.console() for each in shop], [True] * 2)
-    say("a package that does not start is taken back, and halts the rollout")
-    roll_out(centre, "2", ["failed", "waiting"])
-    # A server reports the failure at once, and the restoration when that has proved stable.
-    wait_for("the restoration", lambda: f"restored {version}+1" in str(column(centre, "upgrade status", "detail")))
-    wait_for("the halt", lambda: report(centre, "upgrade status")["is_halted"])
-    on_each(shop, expect_metrics)
-    roll_out(centre, "1", ["installed", "installed"])
-    expect("servers that tried it", sum("configured-2" in each.console() for each in shop), 1)
+    for package, fault in ("2", "does not start"), ("3", "url_failing"):
+        say(f"a bad package ({fault}) is taken back at the first server, and halts the rollout")
+        roll_out(centre, package, ["failed", "waiting"])
+        # A server reports the failure at once, and the restoration when that has proved stable.
+        wait_for("the restoration", lambda: f"restored {version}+1" in str(column(centre, "upgrade status", "detail")))
+        expect("the cause is named", fault in str(column(centre, "upgrade status", "detail")), True)
+        wait_for("the halt", lambda: report(centre, "upgrade status")["is_halted"])
+        on_each(shop, expect_metrics)
+        roll_out(centre, "1", ["installed", "installed"])
+        expect("servers that tried it", sum(f"configured-{package}" in each.console() for each in shop), 1)
+    say("the fleet moves to a good version, and back again")
+    for package in "4", "1":
+        roll_out(centre, package, ["installed", "installed"])
+        expect("the last packages", [last_package(each) for each in shop], [package] * 2)
+        wait_for("the centre's package", partial(last_package, centre), package, ROLLOUT_SECONDS)
+        wait_for("the centre", lambda: bool(centre.sh("meshctl upgrade status")), seconds=ROLLOUT_SECONDS)
+
+
+def last_package(guest: Guest) -> str:
+    return "".join(re.findall(r"configured-(\d)", guest.console())[-1:])
 
 
 def check_replacement(centre: Guest, spare: Guest, till: Till) -> None:
@@ -138,8 +155,10 @@ def main() -> None:
         package = package_of(arguments.package, work)
         media = work / "media"
         media.mkdir()
-        repack(package, media / "1.deb", starts=True)
-        repack(package, media / "2.deb", starts=False)
+        repack(package, media / "1.deb")
+        repack(package, media / "2.deb", "#!/bin/sh\nexit 1\n")
+        repack(package, media / "3.deb", DEAF_SERVER)
+        repack(package, media / "4.deb")
         boot = partial(Guest, image=images.bootable(), media=make_media(media, package))
         isolate()
         add_bridge("hq", "10.77.0.1")

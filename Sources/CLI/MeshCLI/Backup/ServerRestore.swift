@@ -111,6 +111,11 @@ struct ServerRestore {
         } else {
             notes.append("start the server once the original is stopped for good")
         }
+        if path == Target.installedData, !InstallerDirectory.isPinned {
+            notes.append(
+                "to let this host install the upgrades that you publish, run 'meshctl upgrade enable'"
+            )
+        }
         if manifest?.hasTables == true {
             notes.append(
                 "its first start loads the records into the PostgreSQL database of store.url, which must not hold its store yet"

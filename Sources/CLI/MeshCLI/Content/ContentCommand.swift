@@ -134,6 +134,11 @@ struct Rollback: KeyedCommand {
     var needsKeys: Bool { keys.keys != nil || release != nil || scheduled.keepScheduled }
 
     func run() async throws {
+        guard channel != UpgradeGate.channel else {
+            throw Failure(
+                "an upgrade has no pre-signed rollback; to go back, run 'meshctl upgrade publish' with the earlier package"
+            )
+        }
         let client = try connection.client()
         let schedule = ChannelSchedule(channel, in: try await client.acceptingPartial.content())
         if needsKeys { return try await signRollback(client, schedule) }

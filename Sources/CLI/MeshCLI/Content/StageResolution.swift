@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshAPI
 import MeshClient
 import MeshContent
 import MeshCore
 
-/// Resolves the stages of a new release against the fleet, and shows the result to the operator.
+/// Resolves the audience and the stages of a new release against the fleet, and shows the result.
 struct StageResolution {
     private let requested: [Stage]
     private let channel: String
-    /// Nil if there are no stages, or the fleet is unknown.
+    /// Nil if there is nothing to resolve, or the fleet is unknown.
     private let plan: StagePlan?
+    /// The site or group of `--to`, if it has no server.
+    private let vacantAudience: Stage?
 
     /// The stages to sign. Without a plan, a percentage keeps its meaning by hash.
     var stages: [Stage] { plan?.stages ?? requested }
@@ -18,20 +21,30 @@ struct StageResolution {
         self.requested = requested
         self.channel = channel
         var fleet: [RolloutMember]?
+        let hasStages: Bool = requested.count > 1
         do {
-            if requested.count > 1 { fleet = try await Self.fleet(at: client.quiet) }
+            if hasStages || audience != .all {
+                fleet = try await Self.fleet(at: client.quiet, unlessAt: hasStages ? nil : audience)
+            }
         } catch {
+            let subject: String = hasStages ? "the stages" : "the sites of --to"
             Console.report(
                 """
-                warning: the stages are not checked, so one may have no servers: \(Failure.message(of: error))
+                warning: \(subject) are not checked, so one may have no servers: \(Failure.message(of: error))
                 to check them, publish through a central server, with a token that also has _mesh:r
                 """)
         }
         plan = fleet.map { StagePlan(requested, channel: channel, audience: audience, fleet: $0) }
+        vacantAudience = fleet.flatMap { StagePlan.vacancy(of: audience, in: $0) }
     }
 
-    private static func fleet(at client: NodeClient) async throws -> [RolloutMember] {
-        guard try await client.status().role == "central" else {
+    /// Returns nil for a server of the site `audience`, which thereby exists.
+    private static func fleet(
+        at client: NodeClient, unlessAt audience: Audience?
+    ) async throws -> [RolloutMember]? {
+        let status: StatusView = try await client.status()
+        if audience == Audience.site(status.site) { return nil }
+        guard status.role == "central" else {
             throw Failure("this server does not know every site")
         }
         let view: FleetChangesView = try await client.fleetChanges()
@@ -51,7 +64,7 @@ struct StageResolution {
             && view.stages?.last?.isOpened == true
     }
 
-    /// Prints the stages. If one names a site or group without servers, an operator at a terminal
+    /// Prints the stages. If a site or group has no servers, an operator at a terminal
     /// must confirm. A script gets only a warning, for compatibility.
     func confirm(isDryRun: Bool) throws {
         guard let plan else { return }
@@ -64,7 +77,12 @@ struct StageResolution {
                 "warning: \(stage) has no server in the audience, so the rollout will go on without a test there"
             )
         }
-        guard !plan.vacant.isEmpty, !isDryRun, Console.isInteractive else { return }
-        try Consent.prompt.require(channel, to: "publish with these stages")
+        if let vacantAudience {
+            Console.report("warning: --to \(vacantAudience) has no server, so none gets this now")
+        }
+        let isSuspect: Bool = !plan.vacant.isEmpty || vacantAudience != nil
+        guard isSuspect, !isDryRun, Console.isInteractive else { return }
+        let action: String = vacantAudience == nil ? "with these stages" : "to this audience"
+        try Consent.prompt.require(channel, to: "publish \(action)")
     }
 }

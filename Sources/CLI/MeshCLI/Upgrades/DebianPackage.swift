@@ -39,6 +39,12 @@ struct DebianPackage: Equatable {
             .compactMap { DebianPackage(fields: $0.split(separator: " ")) }.first
     }
 
+    /// What a package file requires, such as `libc6 (>= 2.36)`.
+    static func dependencies(of file: String) throws -> [String] {
+        try HostCommand.output(["dpkg-deb", "--field", "--", file, "Depends"])
+            .split(separator: ",").map(\.stripped).filter { !$0.isEmpty }
+    }
+
     func isOlder(than other: String) throws -> Bool {
         let arguments: [String] = ["dpkg", "--compare-versions", "--", version, "lt-nl", other]
         let code: Int32 = try Subprocess.run(arguments, input: []).code

@@ -20,7 +20,8 @@ struct UpgradeCommand: AsyncParsableCommand {
               meshctl upgrade status
             """,
         subcommands: [
-            UpgradePublish.self, UpgradeStatus.self, UpgradeEnable.self, UpgradeInstall.self,
+            UpgradePublish.self, UpgradeStatus.self, UpgradePause.self, UpgradeEnable.self,
+            UpgradeInstall.self,
         ])
 }
 
@@ -29,8 +30,9 @@ struct UpgradePublish: KeyedCommand {
         commandName: "publish", abstract: "Sign a version's packages and roll them out.",
         discussion: """
             The packages travel in the content channel \(UpgradeGate.channel), whose first release \
-            needs the root keys. A failure on any server halts the rollout. No server installs a \
-            version below its own.
+            needs the root keys. A failure on any server halts the rollout. An earlier version \
+            takes the fleet back, if it can open the data. The command first names any new library \
+            that the hosts need.
 
             Example:
               meshctl upgrade publish holdfast_0.5.0_amd64.deb --stage site:york --hold 8h
@@ -69,17 +71,11 @@ struct UpgradePublish: KeyedCommand {
         publish.keys = keys
         publish.connection = connection
         try publish.validate()
+        let review = UpgradeReview(
+            client: try connection.client(), root: try keys.unlockedFolder(for: connection).root(),
+            folder: folder)
+        try await review.confirm(found, version: version)
         try await publish.run()
-        try await warn(about: found[0], at: connection.client())
-    }
-
-    /// A publisher's token may not be allowed to read what this warning needs.
-    private func warn(about package: DebianPackage, at client: NodeClient) async throws {
-        if let status = try? await client.status(), try package.isOlder(than: status.version) {
-            Console.report(
-                "! \(status.site)/\(status.node) already runs \(status.version); a server above \(package.version) keeps its version, and reports 'installed'"
-            )
-        }
     }
 }
 

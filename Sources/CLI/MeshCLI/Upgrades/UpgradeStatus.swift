@@ -10,11 +10,13 @@ struct UpgradeStatus: AsyncParsableCommand {
         case installed, waiting, failed
     }
 
-    private struct Server: Encodable {
+    struct Server: Encodable {
         let site: String
         let node: String
         let state: State
         let detail: String?
+        /// The version that the server last reported.
+        let running: String?
 
         var name: String { "\(site)/\(node)" }
 
@@ -23,12 +25,17 @@ struct UpgradeStatus: AsyncParsableCommand {
             node = member.node
             state = .waiting
             detail = "it has not reported"
+            running = nil
         }
 
-        init(_ server: ServerContentView, awaiting release: ReleaseView) {
+        init(_ server: ServerContentView, awaiting release: ReleaseView, isPaused: Bool) {
             site = server.site
             node = server.node
-            let isInstalled: Bool = server.phase == .active && server.active == release.release
+            running = server.version
+            // During a pause every idle server is held, so only its version shows how far it is.
+            let isHeld: Bool = isPaused && server.phase == .held
+            let isDone: Bool = isHeld ? running == release.message : server.phase == .active
+            let isInstalled: Bool = isDone && server.active == release.release
             let hasFailed: Bool = server.phase == .failed && server.target == release.release
             state = isInstalled ? .installed : hasFailed ? .failed : .waiting
             if state != .waiting {
@@ -37,6 +44,8 @@ struct UpgradeStatus: AsyncParsableCommand {
                 detail = "unreachable" + (server.reason.map { "; last report: \($0)" } ?? "")
             } else if release.isHalted {
                 detail = server.reason ?? "halted"
+            } else if isHeld {
+                detail = "paused"
             } else {
                 detail =
                     server.reason
@@ -49,16 +58,21 @@ struct UpgradeStatus: AsyncParsableCommand {
         var release: String?
         var version: String?
         var isHalted: Bool = false
+        var isPaused: Bool = false
         var servers: [Server] = []
 
         init(_ view: ContentView, members: [FleetOverview.Server]) {
             guard let channel = view.channels.first(where: { $0.channel == UpgradeGate.channel }),
-                let latest = channel.releases.last
+                let latest = channel.releases.last(where: { $0.message != UpgradeGate.pause })
             else { return }
             release = latest.release
             version = latest.message
             isHalted = latest.isHalted
-            servers = ([channel.own] + channel.servers).map { Server($0, awaiting: latest) }
+            let isPaused: Bool = channel.releases.last?.release != latest.release
+            self.isPaused = isPaused
+            servers = ([channel.own] + channel.servers).map {
+                Server($0, awaiting: latest, isPaused: isPaused)
+            }
             // Only a central server receives the reports of every member.
             if members.contains(where: { $0.isCentral && $0.site == channel.own.site }) {
                 let listed: Set<String> = Set(servers.map(\.name))
@@ -82,12 +96,15 @@ struct UpgradeStatus: AsyncParsableCommand {
 
     /// Each server's progress by `SITE/NAME`; empty if no upgrade was published.
     static func servers(_ client: NodeClient, members: [FleetOverview.Server]) async throws
-        -> [String: State]
+        -> [String: Server]
     {
         Rollout(try await client.content(), members: members).servers.reduce(into: [:]) {
-            $0[$1.name] = $1.state
+            $0[$1.name] = $1
         }
     }
+
+    /// A cell that piped output lacks, because scripts count its columns.
+    static func atTerminal(_ cell: String?) -> [String] { Console.isTerminal ? [cell ?? "-"] : [] }
 
     func run() async throws {
         let client: NodeClient = try connection.client()
@@ -105,8 +122,11 @@ struct UpgradeStatus: AsyncParsableCommand {
                     return Console.report("no upgrade has been published")
                 }
                 output.table(
-                    ["SERVER", "TARGET", "STATE", "DETAIL"],
-                    rollout.servers.map { [$0.name, version, $0.state.rawValue, $0.detail ?? "-"] })
+                    ["SERVER"] + Self.atTerminal("RUNNING") + ["TARGET", "STATE", "DETAIL"],
+                    rollout.servers.map { (server: Server) -> [String] in
+                        let rest: [String] = [version, server.state.rawValue, server.detail ?? "-"]
+                        return [server.name] + Self.atTerminal(server.running) + rest
+                    })
                 for note in Self.notes(view) { Console.report(note) }
             }
             let states: Set<State> = Set(rollout.servers.map(\.state))
@@ -118,6 +138,9 @@ struct UpgradeStatus: AsyncParsableCommand {
     private static func notes(_ view: ContentView) -> [String] {
         let schedule = ChannelSchedule(UpgradeGate.channel, in: view)
         guard let latest = schedule.releases.last else { return [] }
+        if latest.message == UpgradeGate.pause {
+            return ["the rollout is paused; publish a package to resume it or to go back"]
+        }
         return latest.isHalted
             ? ["the rollout is halted; publish a corrected package, or the previous one"]
             : ContentStatus.notes(on: latest, of: UpgradeGate.channel, schedule)

@@ -48,6 +48,15 @@ package struct StagePlan: Sendable {
         }
     }
 
+    /// The site or group that an audience names, if no server belongs to it.
+    package static func vacancy(of audience: Audience, in fleet: [RolloutMember]) -> Stage? {
+        switch audience {
+        case .site(let name): fleet.contains { $0.site == name } ? nil : .sites([name])
+        case .group(let name): fleet.contains { $0.groups.contains(name) } ? nil : .group(name)
+        case .all: nil
+        }
+    }
+
     /// Lists sites or, if they are too many, returns the least percentage that includes them all.
     private static func stage(of sites: ArraySlice<String>, in channel: String) -> Stage? {
         guard let last = sites.last else { return nil }

@@ -39,6 +39,9 @@ package struct AssessedContent: Sendable {
             for channel in health.channels {
                 guard var row = Self.row(channel, of: health.status) else { continue }
                 row.stage = Self.stage(of: member, channel, in: reports[channel.channel])
+                if channel.channel == UpgradeGate.channel {
+                    Self.addVersion(of: health.status, to: &row, in: reports[channel.channel])
+                }
                 if server.id == assessment.facts.thisServer.id {
                     own[channel.channel] = row
                     continue
@@ -72,6 +75,22 @@ package struct AssessedContent: Sendable {
         row.reachable = server.state != .away
         row.issue = channel.issue(of: server.fullName).map { HealthText($0).view }
         return row
+    }
+
+    /// An installer of 0.4.0 reports a package as installed if it has skipped it for being older.
+    private static func addVersion(
+        of server: ObservedServer, to row: inout ServerContentView, in report: ChannelReport?
+    ) {
+        guard let running = server.report?.softwareVersion, !running.isEmpty else { return }
+        row.version = running
+        let active: String? = row.active
+        guard row.phase == .active,
+            let entry = report?.releases.last(where: { $0.release.number.description == active }),
+            SoftwareVersion(running) > SoftwareVersion(entry.release.message)
+        else { return }
+        row.phase = .failed
+        row.state = .failed
+        row.reason = "it runs the newer \(running); publish that, or go back by hand"
     }
 
     /// The server's rollout stage, counted from 1. An idle server is placed by `pendingRelease`.

@@ -13,6 +13,8 @@ const ROWS_PER_STEP = 50;
 const FAILURES_SHOWN = 5;
 /** The centre announces itself every 15 minutes. */
 const SILENCE_SECONDS = 1800;
+/** The message of each release in this channel is a version of Holdfast, or "paused". */
+const UPGRADES = "holdfast.upgrade";
 
 /**
  * The server's assessment of each line, worst first.
@@ -69,9 +71,12 @@ export const releaseNote = ({ message, rollback_of }) =>
   rollback_of === undefined ? message : message.replace(/^back to /, "Rollback to ") || "Rollback";
 
 /** @param {Release} release @param {Channel} channel @param {string} now the server's local time @returns {[Tone, string]} */
-export function releaseState(release, { releases, own }, now) {
+export function releaseState(release, { channel, releases, own }, now) {
   if (release.is_halted) return ["bad", "Halted"];
-  if (release.release === own.active) return ["ok", "Serving"];
+  if (release.release === own.active) {
+    if (channel !== UPGRADES) return ["ok", "Serving"];
+    if (own.phase === "active") return ["ok", "Installed"];
+  }
   const due = release.activate_at && release.activate_at > now ? release.activate_at : now;
   const isReplaced = releases
     .slice(releases.indexOf(release) + 1)
@@ -80,6 +85,7 @@ export function releaseState(release, { releases, own }, now) {
         !later.is_halted && (later.activate_at ?? "") <= due && [release.audience, "@all"].includes(later.audience),
     );
   if (isReplaced) return ["idle", "Replaced"];
+  if (channel === UPGRADES && release.message === "paused") return ["warn", "Paused"];
   return ["busy", due > now ? "Scheduled" : "Rolling out"];
 }
 
@@ -87,14 +93,22 @@ export function releaseState(release, { releases, own }, now) {
 function channelState(channel, now) {
   const [worst] = serversOf(channel);
   const state = releaseState(newest(channel), channel, now);
-  if (state[1] === "Halted") return state;
+  if (state[1] === "Halted" || state[1] === "Paused") return state;
   if (worst.state !== "updating" && worst.state !== "held") return STATES[worst.state] ?? STATES.unknown;
   return state[1] === "Scheduled" ? state : ["busy", "Rolling out"];
 }
 
 /** @param {string} channel @param {Release} release */
 const releaseLink = (channel, release) =>
-  h("a.name", { href: link(["content", channel, release.release]) }, release.release, " ", muted(releaseNote(release)));
+  h(
+    "a.name",
+    { href: link(["content", channel, release.release]) },
+    channel === UPGRADES ? release.message : [release.release, " ", muted(releaseNote(release))],
+  );
+
+/** @param {string} channel @param {Progress} server */
+const inUse = (channel, { active, version }) =>
+  channel === UPGRADES ? (version ?? muted("unknown")) : (active ?? muted("nothing yet"));
 
 /** @param {number} value @param {number} max @param {string} label */
 const meter = (value, max, label) =>
@@ -102,7 +116,9 @@ const meter = (value, max, label) =>
 
 /** @param {Channel} channel */
 export function rolloutProblems(channel) {
-  const { release, is_halted, stages = [] } = newest(channel);
+  const { release: id, message, is_halted, stages = [] } = newest(channel);
+  const isUpgrade = channel.channel === UPGRADES;
+  const release = isUpgrade ? message : id;
   const failed = serversOf(channel).filter(({ state }) => state === "failed");
   const reasons = failed
     .slice(0, FAILURES_SHOWN)
@@ -110,7 +126,9 @@ export function rolloutProblems(channel) {
       h("div", null, `${site}/${node}: ${sentence(reason ?? "no reason was reported")}`),
     );
   const more = failed.length > FAILURES_SHOWN && muted(`and ${number(failed.length - FAILURES_SHOWN)} more`);
-  const publish = command(`meshctl content publish ${channel.channel} DIRECTORY --keys KEYS`);
+  const publish = command(
+    `meshctl ${isUpgrade ? "upgrade publish PACKAGE" : `content publish ${channel.channel} DIRECTORY`} --keys KEYS`,
+  );
   if (is_halted || failed.length > 0) {
     return [
       problem({
@@ -125,7 +143,9 @@ export function rolloutProblems(channel) {
           more,
         ],
         next: [
-          "Fix the cause. To replace the release, roll back, or publish a corrected one with the channel's keys:",
+          isUpgrade
+            ? "Publish a corrected package, or the previous one to go back:"
+            : "Fix the cause. To replace the release, roll back, or publish a corrected one with the channel's keys:",
           publish,
         ],
       }),
@@ -211,7 +231,7 @@ export function contentView(page) {
     return [
       h("a.name", { href: link(["content", channel.channel]) }, channel.channel),
       badge(...channelState(channel, now)),
-      channel.own.active ?? muted("nothing yet"),
+      inUse(channel.channel, channel.own),
       releaseLink(channel.channel, latest),
       meter(done, servers.length, `${number(done)} of ${number(servers.length)}`),
     ];
@@ -275,11 +295,14 @@ function stageList({ release, stages = [], is_halted, hold_seconds = 0 }, server
 }
 
 /** @param {Progress} server @param {Channel} channel */
-function progressRow(server, { releases }) {
+function progressRow(server, { channel, releases }) {
   const target = releases.find(({ release }) => release === server.target);
   const isUnaware = server.intended !== undefined && server.intended !== server.target && server.phase === "active";
   let note = server.reason;
-  if (isUnaware) note ??= `should serve ${server.intended}`;
+  /** @param {string | undefined} id */
+  const label = (id) => (channel === UPGRADES && releases.find(({ release }) => release === id)?.message) || id;
+  if (isUnaware) note ??= `should serve ${label(server.intended)}`;
+  if (label(server.target) === "paused") note ??= "the rollout is paused";
   if (server.phase === "held")
     note ??= target?.is_halted ? "the rollout is halted" : `until stage ${server.stage ?? ""} opens`;
   if (server.phase === "ready" && server.active === server.target) note ??= "being checked";
@@ -289,13 +312,13 @@ function progressRow(server, { releases }) {
   return [
     [h("span.name", null, server.site), muted(` ${server.node}`)],
     [badge(...condition(server)), " ", muted(note)],
-    server.active ?? muted("nothing yet"),
+    inUse(channel, server),
     isUnaware || server.phase === "unknown"
       ? muted("–")
       : meter(
           server.bytes_here,
           server.bytes_all,
-          `${Math.floor((100 * server.bytes_here) / server.bytes_all) || (server.bytes_all ? 0 : 100)}% of ${server.target}`,
+          `${Math.floor((100 * server.bytes_here) / server.bytes_all) || (server.bytes_all ? 0 : 100)}% of ${label(server.target)}`,
         ),
     server.told_seconds === undefined ? unreported : `${duration(server.told_seconds)} ago`,
   ];
@@ -347,8 +370,9 @@ export function channelView(page) {
       if (!channel)
         return empty(`There is no channel “${name}”.`, h("a", { href: link(["content"]) }, "Show all channels"));
       const [latest, servers, now] = [newest(channel), serversOf(channel), data.local_time];
-      const obstacle = pageObstacle(pass, channel);
-      const canRollBack = channel.releases.length > 1 && latest.rollback_of === undefined;
+      const isUpgrade = name === UPGRADES;
+      const obstacle = !isUpgrade && pageObstacle(pass, channel);
+      const canRollBack = !isUpgrade && channel.releases.length > 1 && latest.rollback_of === undefined;
       return [
         heading(
           [name, " ", badge(...channelState(channel, now))],
@@ -361,7 +385,7 @@ export function channelView(page) {
                 canRollBack &&
                   button("Roll back", () => rollBack(latest, (latest.activate_at ?? "") > now), "plain.caution"),
               ]
-            : muted("Rolling back needs _operator:w"),
+            : !isUpgrade && muted("Rolling back needs _operator:w"),
         ),
         obstacle && h("p.page-obstacle", null, obstacle),
         me().shares_origin &&
@@ -372,10 +396,12 @@ export function channelView(page) {
             "This page shares the console's address and could take it over. Ask your operator to set content.listen to auto.",
           ),
         problemCard([...rolloutProblems(channel), ...silence(data)]),
-        latest.stages && card(`Stages of ${latest.release}`, stageList(latest, servers)),
+        latest.stages &&
+          channelState(channel, now)[1] !== "Paused" &&
+          card(`Stages of ${isUpgrade ? latest.message : latest.release}`, stageList(latest, servers)),
         card("Progress by site", [
           table(
-            ["Site", "State", "Serving", "Downloaded", "Reported"],
+            ["Site", "State", isUpgrade ? "Running" : "Serving", "Downloaded", "Reported"],
             servers.slice(0, limit).map((one) => progressRow(one, channel)),
           ),
           servers.length > limit &&
@@ -406,7 +432,7 @@ export function channelView(page) {
             "footer.stack",
             null,
             muted("Returning to any other release needs the channel's keys:"),
-            command(`meshctl content rollback ${name} RELEASE --keys KEYS`),
+            command(`meshctl ${isUpgrade ? "upgrade publish PACKAGE" : `content rollback ${name} RELEASE`} --keys KEYS`),
           ),
         ]),
       ];

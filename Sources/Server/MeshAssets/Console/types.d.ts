@@ -161,6 +161,7 @@ interface Progress {
   stage?: number;
   state: string;
   intended?: string;
+  version?: string;
   reachable?: boolean;
   issue?: Issue;
 }

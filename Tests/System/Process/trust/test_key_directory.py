@@ -69,6 +69,7 @@ class TestEveryCommandNoticesANewerRootDocument:
         "site close": "s1",
         "ticket cancel": "--older-than=9",
         "ticket list": "",
+        "upgrade pause": "",
         "upgrade publish": "missing.deb",
     }
     # The 'site' commands sign only with the TLS authority, which the mesh does not know.

@@ -9,11 +9,11 @@ import pytest
 from harness import ExitCode, Mesh, Sandbox, eventually, free_port
 
 
-def package(sandbox, version, name="holdfast"):
+def package(sandbox, version, name="holdfast", depends="libc6"):
     control = sandbox.path / f"{name}-{version}/DEBIAN/control"
     control.parent.mkdir(parents=True)
     control.parent.chmod(0o755)
-    control.write_text(f"Package: {name}\nVersion: {version}\nArchitecture: amd64\n")
+    control.write_text(f"Package: {name}\nVersion: {version}\nArchitecture: amd64\nDepends: {depends}\n")
     sandbox.run("/usr/bin/dpkg-deb", "--build", f"{name}-{version}")
     return f"{name}-{version}.deb"
 
@@ -213,6 +213,40 @@ def test_a_lone_server_is_due_and_asking_for_the_offer_keeps_its_report(sandbox,
     check_in(server, "blocked", reason="rejected")
     assert server.admin("POST", "/v1/upgrade", {}).json()["release"] == "1.2"
     assert status(server)["servers"][0]["detail"] == "rejected"
+
+
+class TestAWayBack:
+    @pytest.fixture(scope="class")
+    def server(self, shared_mesh):
+        server = shared_mesh.join("centre")
+        server.start()
+        server.ctl("upgrade", "publish", package(server.sandbox, "90.1"))
+        eventually(lambda: is_due(server), "the offer")
+        return server
+
+    def test_a_pause_withdraws_the_offer_until_the_next_publication(self, server):
+        server.ctl("upgrade", "pause")
+        assert "already paused" in server.ctl("upgrade", "pause").stdout
+        eventually(lambda: not is_due(server), "the pause")
+        eventually(lambda: status(server)["servers"][0].get("detail") == "paused", "the status")
+        assert (status(server)["is_paused"], status(server)["version"]) == (True, "90.1")
+        release = server.ctl("upgrade", "publish", "holdfast-90.1.deb").stdout.split()[1]
+        eventually(lambda: is_due(server, release), "the new offer")
+
+    def test_only_a_new_library_is_named(self, server):
+        result = server.ctl("upgrade", "publish", package(server.sandbox, "90.2", depends="libc6, libnew (>= 2)"))
+        assert "newly needs libnew (>= 2);" in result.stderr
+
+    def test_a_package_that_an_old_installer_skips_is_not_installed(self, server):
+        release = server.ctl("upgrade", "publish", package(server.sandbox, "0.0.1")).stdout.split()[1]
+        check_in(server, "installed", release)
+        eventually(lambda: "it runs the newer" in status(server)["servers"][0].get("detail", ""), "the truth")
+        (row,) = status(server)["servers"]
+        assert (row["state"], row["running"]) == ("failed", server.ctl("--version").stdout.strip())
+
+    def test_a_mistyped_audience_is_named(self, server):
+        result = server.ctl("content", "publish", "web", "holdfast-90.1", "--to=site:yrok", "--dry-run")
+        assert "--to site:yrok has no server" in result.stderr
 
 
 class TestAFailingProbe:
