@@ -47,7 +47,7 @@ final class SQLSandbox {
         deadline =
             Self.clock + UInt64(clamping: seconds) * 1_000_000_000
             + UInt64(clamping: atto / 1_000_000_000)
-        let code = sqlite3_open_v2(path, &connection, SQLITE_OPEN_READONLY, nil)
+        let code = sqlite3_open_v2(path, &connection, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI, nil)
         guard code == SQLITE_OK else { throw lastError() }
         // This must come first, because changing it drops all temporary views.
         try run("PRAGMA temp_store = MEMORY")
@@ -241,6 +241,14 @@ final class SQLSandbox {
         do { sqlite3_finalize(try prepare(sql)) } catch let refusal as SQLSandboxError
             where refusal.reason.hasPrefix("no such table")
         {}
+    }
+
+    /// Makes the checks of `run` on a stored statement, and does not start it.
+    func rehearse(_ call: SQLCall) throws {
+        try allowDoubleQuotedStrings(true)
+        let statement: OpaquePointer = try prepare(call.sql)
+        defer { sqlite3_finalize(statement) }
+        try check(statement, call)
     }
 
     private func prepare(_ sql: String) throws -> OpaquePointer {

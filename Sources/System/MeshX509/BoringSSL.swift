@@ -25,6 +25,7 @@
                     der: Array(bytes.prefix(length)), fingerprint: hash,
                     commonName: commonName(of: x509), notBefore: notBefore, notAfter: notAfter,
                     profile: profile, subjectNames: subjectNames(of: x509),
+                    hasCriticalConstraints: hasCriticalConstraints(x509),
                     serial: isShort ? serial : nil,
                     publicKey: try encode { i2d_X509_PUBKEY(X509_get_X509_PUBKEY(x509), &$0) },
                     fixedFields: try encode { i2d_re_X509_tbs(x509, &$0) })
@@ -132,6 +133,14 @@
                 ASN1_TIME_set_posix(X509_getm_notBefore(x509), validity.lowerBound) != nil,
                 ASN1_TIME_set_posix(X509_getm_notAfter(x509), validity.upperBound) != nil
             else { throw X509Error("the validity period is out of range") }
+        }
+
+        private static func hasCriticalConstraints(_ x509: OpaquePointer) -> Bool {
+            var critical: CInt = 0
+            NAME_CONSTRAINTS_free(
+                X509_get_ext_d2i(x509, NID_name_constraints, &critical, nil)?
+                    .assumingMemoryBound(to: NAME_CONSTRAINTS.self))
+            return critical == 1
         }
 
         private static func commonName(of x509: OpaquePointer) -> String? {

@@ -58,9 +58,10 @@ package struct NameSet: Hashable, Sendable {
 
     package init() {}
 
+    /// A name whose last label is a number is a mistyped address, such as `10.2.0.256`.
     package static func isDomain(_ text: String) -> Bool {
         let labels: [Substring] = text.split(separator: ".", omittingEmptySubsequences: false)
-        return text.utf8.count <= 253
+        return text.utf8.count <= 253 && labels.last?.allSatisfy(\.isNumber) == false
             && labels.allSatisfy { label in
                 !label.isEmpty
                     && label.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") }
@@ -77,6 +78,13 @@ package struct NameSet: Hashable, Sendable {
     package var hosts: NameSet {
         var result: NameSet = self
         result.networks = networks.filter(\.isAddress)
+        return result
+    }
+
+    /// The entries without the malformed names, which version 0.4.0 accepted.
+    package var wellFormed: NameSet {
+        var result: NameSet = self
+        result.domains = domains.filter(Self.isDomain)
         return result
     }
 
@@ -116,12 +124,12 @@ package struct NameSet: Hashable, Sendable {
             .joined(separator: ",")
     }
 
-    /// The extension `nameConstraints` in OpenSSL's syntax.
+    /// The extension `nameConstraints` in OpenSSL's syntax. Despite RFC 5280 it is not critical,
+    /// because Mbed TLS could not parse the certificate. Verifiers that know it still enforce it.
     var nameConstraints: String {
         let blocks: [String] = networks.map { "IP:\(Self.text($0.address))/\(Self.text($0.mask))" }
-        return (domains.map { "DNS:\($0)" } + blocks).sorted().reduce("critical") {
-            "\($0),permitted;\($1)"
-        }
+        return (domains.map { "DNS:\($0)" } + blocks).sorted().map { "permitted;\($0)" }
+            .joined(separator: ",")
     }
 
     private static func text(_ address: [UInt8]) -> String {

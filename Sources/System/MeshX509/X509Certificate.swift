@@ -29,6 +29,8 @@ package struct X509Certificate: Hashable, Sendable {
     package let notAfter: Int64
     package let profile: CertificateProfile
     package let subjectNames: NameSet
+    /// Whether the name constraints are critical, as version 0.4.0 made them.
+    package let hasCriticalConstraints: Bool
     /// Nil if the serial number exceeds 64 bits.
     let serial: UInt64?
     let publicKey: [UInt8]

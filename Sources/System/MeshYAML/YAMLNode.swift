@@ -23,6 +23,8 @@ package struct YAMLNode: Sendable {
 
     let content: Content
     package let line: Int
+    /// The size of all its scalars, as if every alias were written out.
+    package internal(set) var byteCount: Int = 0
 
     package var scalar: Scalar? { if case .scalar(let value) = content { value } else { nil } }
     package var sequence: [YAMLNode]? {

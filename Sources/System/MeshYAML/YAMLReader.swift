@@ -4,9 +4,10 @@ internal import CYAML
 
 /// Builds documents from the events of libyaml.
 package struct YAMLReader {
-    // Both limits apply as if every alias were written out.
+    // The limits apply as if every alias were written out.
     private static let depthMax: Int = 1000
     private static let nodesMax: Int = 1 << 20
+    private static let bytesMax: Int = 16 << 20
 
     private struct Tree {
         let node: YAMLNode
@@ -18,6 +19,7 @@ package struct YAMLReader {
     private let text: String
     private var anchors: [String: Tree] = [:]
     private var nodeCount: Int = 0
+    private var byteCount: Int = 0
 
     package static func documents(in text: String) throws(YAMLError) -> [YAMLNode] {
         // The parser keeps pointers to itself and to its input.
@@ -51,7 +53,8 @@ package struct YAMLReader {
             guard let tree = anchors[String(cString: event.data.alias.anchor)] else {
                 throw YAMLError(kind: .syntax, line: line, reason: "found undefined alias")
             }
-            try admit(tree.nodeCount, depth: depth + tree.height, line: line)
+            try admit(
+                tree.nodeCount, bytes: tree.node.byteCount, depth: depth + tree.height, line: line)
             return tree
         case YAML_SCALAR_EVENT: anchor = event.data.scalar.anchor
         case YAML_SEQUENCE_START_EVENT: anchor = event.data.sequence_start.anchor
@@ -59,7 +62,9 @@ package struct YAMLReader {
         default: return nil
         }
         let countBefore: Int = nodeCount
-        try admit(1, depth: depth + 1, line: line)
+        let bytesBefore: Int = byteCount
+        let length: Int = event.type == YAML_SCALAR_EVENT ? event.data.scalar.length : 0
+        try admit(1, bytes: length, depth: depth + 1, line: line)
         var (children, height): ([YAMLNode], Int) = ([], 1)
         while event.type != YAML_SCALAR_EVENT, let child = try next(depth: depth + 1) {
             children.append(child.node)
@@ -71,14 +76,19 @@ package struct YAMLReader {
             case YAML_SEQUENCE_START_EVENT: .sequence(children)
             default: .mapping(try Self.entries(of: children))
             }
-        let node = YAMLNode(content: content, line: line)
+        let node = YAMLNode(content: content, line: line, byteCount: byteCount - bytesBefore)
         let tree = Tree(node: node, height: height, nodeCount: nodeCount - countBefore)
         if let anchor { anchors[String(cString: anchor)] = tree }
         return tree
     }
 
-    private mutating func admit(_ count: Int, depth: Int, line: Int) throws(YAMLError) {
+    private mutating func admit(_ count: Int, bytes: Int, depth: Int, line: Int) throws(YAMLError) {
         nodeCount += count
+        byteCount += bytes
+        guard byteCount <= Self.bytesMax else {
+            let reason = "the values exceed \(Self.bytesMax >> 20) MiB, counting those of aliases"
+            throw YAMLError(kind: .limit, line: line, reason: reason)
+        }
         guard depth <= Self.depthMax else {
             let reason = "values are nested more than \(Self.depthMax) deep"
             throw YAMLError(kind: .limit, line: line, reason: reason)

@@ -59,9 +59,9 @@ struct TokenCommand: AsyncParsableCommand {
                 name: name ?? String(out.split(separator: "/").last ?? "token"), allow: allow,
                 expiresMs: days.map { TokenTerms.expiry(days: $0, from: SigningClock.now) })
             // This request comes first, so that an unreachable server leaves no file behind.
-            var known: [String]?
-            do { known = try await client.namespaces().namespaces.map(\.name) } catch is Problem {
-                known = nil
+            let grant = FleetFile.TokenGrant(sites: [], allow: allow)
+            if try await FleetReview.report(at: client, { $0.doubts(about: grant) }) {
+                try Consent.prompt.require(token.name, to: "create this token")
             }
             let file = SecretFile(out)
             DirectoryLocks.acquire(file.folder)
@@ -77,12 +77,6 @@ struct TokenCommand: AsyncParsableCommand {
                 try SecretFile(file.stagedPath).moveAside()
             }
             try await TokenIssuer(client: client).create(token, site: site.site, to: file)
-            // Only warn: the namespace may be created later, or be known only at the token's site.
-            guard let known else { return }
-            for namespace in Set(allow.map { String($0.prefix { $0 != ":" }) }).sorted()
-            where namespace != "*" && !namespace.hasPrefix("_") && !known.contains(namespace) {
-                Console.report("! namespace '\(namespace)' does not exist on this server yet")
-            }
         }
     }
 

@@ -46,9 +46,8 @@ extension KeyDirectory {
         }
         var declared = try DeclaredSites(in: self, merging: fleet)
         if provisions { try declared.record(orders.map(\.site), in: self) }
-        let files: [TicketFile] = try TicketProvisioner(
-            folder: self, declared: declared, createsAuthority: provisions
-        ).provision(plain)
+        let files: [TicketFile] = try TicketProvisioner(folder: self, declared: declared)
+            .provision(plain)
         for (file, output) in zip(files, outputs) { try output.stage(file.text) }
         try TicketSeeds(folder: self).record(files)
         try TicketBodies(folder: self).record(files.map(\.ticket))

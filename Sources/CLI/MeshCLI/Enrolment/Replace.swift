@@ -61,6 +61,7 @@ struct Replace: KeyedCommand {
             seeds: seeds, needsApproval: known.needsApproval)
         if let role = known.shard { order.partition = (known.servedRange ?? .all, role) }
         if let fault = order.problem { throw ValidationError(fault) }
+        _ = try SeedsCommand.addresses(seed)
         // The old ticket's details may come from the connected server. A script may skip confirming
         // them only if they grant nothing beyond the SITE/NAME on the command line.
         let isExplicit =

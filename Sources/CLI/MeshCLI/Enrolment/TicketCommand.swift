@@ -50,6 +50,7 @@ struct TicketCommand: AsyncParsableCommand {
 
         func validate() throws {
             if let fault = order.problem { throw ValidationError(fault) }
+            _ = try SeedsCommand.addresses(seed)
         }
 
         func run() throws {

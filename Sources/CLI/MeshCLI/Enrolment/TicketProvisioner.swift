@@ -7,9 +7,6 @@ import MeshX509
 struct TicketProvisioner {
     let folder: KeyDirectory
     let declared: DeclaredSites
-    /// Only a fleet file may create the authority, because another copy of the key directory may
-    /// have the one that the devices trust.
-    let createsAuthority: Bool
 
     func provision(_ files: [TicketFile]) throws -> [TicketFile] {
         guard files.contains(where: { declared.contains($0.ticket.site) }) else { return files }
@@ -54,15 +51,9 @@ struct TicketProvisioner {
                 "! this program was built without TLS, so the tickets have no certificates")
             return nil
         }
-        if !folder.hasFile("tls.key") {
-            guard createsAuthority, !folder.hasFile("tls.crt") else {
-                Console.report(
-                    "! \(folder.path) lacks tls.key, so the tickets have no certificates")
-                return nil
-            }
-            _ = try TLSAuthority(
-                folder, constraints: try SiteNames.authorityConstraints(for: declared.state))
-            Console.report("created a TLS authority; clients must trust \(folder.path)/tls.crt")
+        guard folder.hasFile("tls.key") else {
+            Console.report("! \(folder.path) lacks tls.key, so the tickets have no certificates")
+            return nil
         }
         return try TLSAuthority.signer(in: folder)
     }

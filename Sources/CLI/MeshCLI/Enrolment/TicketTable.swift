@@ -105,6 +105,9 @@ struct TicketTable {
             site: row["site"] ?? "", node: row["node"] ?? "", isCentral: try isYes("central"),
             groups: words("groups"), seeds: words("seeds"), needsApproval: try isYes("approval"))
         if let fault = order.problem { throw TableError("\(fault)", line: line) }
+        do { _ = try SeedsCommand.addresses(order.seeds) } catch {
+            throw TableError("\(Failure.message(of: error))", line: line)
+        }
         let name = "\(order.site)/\(order.node)"
         if let first = lines.updateValue(line, forKey: name) {
             throw TableError("\(name) is already listed on line \(first)", line: line)

@@ -10,6 +10,8 @@ struct FleetFile {
         /// By dotted name, with the values as flags take them.
         var settings: [String: String] = [:]
         var upgrades: [String: String] = [:]
+        /// The values that may have been misread. Only the reader sees their spelling.
+        var doubts: [FleetFileError] = []
         var line: Int = 0
     }
 
@@ -54,6 +56,9 @@ struct FleetFile {
 
     /// Sorted, without repeats.
     var seeds: [Address] = []
+    /// What the TLS authority may certify, besides private names.
+    var domains: [String] = []
+    var domainsLine: Int?
     var level: Level = Level()
     var groups: [String: Level] = [:]
     var sites: [String: Site] = [:]
@@ -62,6 +67,10 @@ struct FleetFile {
     var channels: [String: Channel] = [:]
     /// By the token's name. A name has several grants if sites differ; no site is in two of them.
     var tokens: [String: [TokenGrant]] = [:]
+
+    var levels: [Level] {
+        [level] + groups.values + sites.values.flatMap { [$0.level] + Array($0.servers.values) }
+    }
 
     /// The sorted names of the sites that a grant selects.
     func sites(of grant: TokenGrant) -> [String] {

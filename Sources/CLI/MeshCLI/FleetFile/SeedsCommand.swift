@@ -12,12 +12,7 @@ struct SeedsCommand: AsyncParsableCommand {
         subcommands: [SetAll.self, Show.self])
 
     static func addresses(_ seeds: [String]) throws -> [Address] {
-        let addresses = try seeds.map { text in
-            guard let address = Address(text) else {
-                throw ValidationError("'\(text)' is not HOST:PORT")
-            }
-            return address
-        }
+        let addresses: [Address] = try seeds.map(Address.init(seed:))
         guard Set(addresses).count <= TicketFile.seedsMax else {
             throw ValidationError("give at most \(TicketFile.seedsMax) seeds")
         }

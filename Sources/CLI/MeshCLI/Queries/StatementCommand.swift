@@ -38,7 +38,12 @@ struct StatementCommand: AsyncParsableCommand {
         @OptionGroup var connection: Connection
 
         func run() async throws {
-            try await connection.client().define(
+            let client: NodeClient = try connection.client()
+            let declared = FleetFile.Statement(sql: statement, parameters: parameters)
+            if try await FleetReview.report(at: client, { try $0.doubts(about: declared) }) {
+                try Consent.prompt.require(name, to: "save this statement")
+            }
+            try await client.define(
                 StatementView(name: name, sql: statement, parameters: parameters))
         }
     }

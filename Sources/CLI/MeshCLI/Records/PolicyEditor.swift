@@ -42,7 +42,9 @@ struct PolicyEditor {
     }
 
     func create(_ settings: PolicySettings) async throws {
+        let isDoubtful: Bool = try await review(settings)
         if confirmation.dryRun { return Console.line("'\(name)' would have \(settings.summary)") }
+        if isDoubtful { try confirmation.consent.require(name, to: "create it") }
         try await Self.submit(settings, of: name, replacing: [], signedIn: folder(), to: client)
     }
 
@@ -69,6 +71,7 @@ struct PolicyEditor {
         )
         .findings(from: client)
         let warnings: [String] = findings.warnings
+        let isDoubtful: Bool = try await review(new)
         if confirmation.dryRun {
             Console.line("'\(name)' would have \(summary)")
             for warning in warnings { Console.line("! \(warning)") }
@@ -89,11 +92,20 @@ struct PolicyEditor {
             )
         }
         for warning in warnings { Console.report("! \(warning)") }
-        if confirmation.consent.isGiven || (!warnings.isEmpty && Console.isInteractive) {
+        if confirmation.consent.isGiven || isDoubtful
+            || (!warnings.isEmpty && Console.isInteractive)
+        {
             try confirmation.consent.require(name, to: "change its policy")
         }
         try await Self.submit(new, of: name, replacing: heads, signedIn: folder, to: client)
         Console.report("'\(name)' now has \(summary)")
+    }
+
+    private func review(_ settings: PolicySettings) async throws -> Bool {
+        let isForGroup: Bool = if case .group = settings.policy.audience { true } else { false }
+        return try await FleetReview.report(at: client, readsGroups: isForGroup) {
+            $0.doubts(about: settings, of: name)
+        }
     }
 
     static func verify(_ document: PolicyDocument, under root: RootDocument) throws {

@@ -37,6 +37,7 @@ struct PartitionPlanner {
         var client = client
         // The server warns of unknown sites, but a new shard's name is meant to be unknown.
         client.onWarning = nil
+        _ = try seeds.map(Address.init(seed:))
         (self.client, self.seeds) = (client, seeds)
         do { view = try await client.partitions() } catch let problem as Problem
             where problem.status == 404

@@ -10,9 +10,10 @@ struct ReissueAuthority: ParsableCommand {
         abstract: "Write a TLS authority certificate that permits more than tls.crt.",
         discussion: """
             The new certificate lets servers certify their own addresses, which an authority from \
-            version 0.3.0 or earlier forbids. It has the same key, so existing certificates stay \
-            valid. Replace the old one on every device first. Then copy it to tls.crt in the key \
-            directory, and run 'meshctl fleet apply'.
+            version 0.3.0 or earlier forbids. Unlike one from version 0.4.0, it suits Mbed TLS \
+            and has no malformed names. It has the same key, so existing certificates stay valid. \
+            Replace the old one on every device first. Then copy it to tls.crt in the key \
+            directory, and run 'meshctl fleet apply' to renew the sites' intermediates.
 
             Example:
               meshctl site reissue-authority --permit acme.example --out new.crt

@@ -109,13 +109,3 @@ struct SiteCommand: AsyncParsableCommand {
         }
     }
 }
-
-/// A validated host name or IP address at which clients reach a server.
-struct SubjectAltName {
-    let names: NameSet
-
-    init?(_ text: String) {
-        guard !text.contains("/"), let names = NameSet([text]) else { return nil }
-        self.names = names
-    }
-}

@@ -56,13 +56,13 @@ struct TLSAuthority {
     }
 
     /// Signs another certificate for the authority's key and name, which may sign issuers and
-    /// these further names. Whatever is valid under the present certificate is valid under it too.
+    /// these further names. It keeps the present names, unless they are malformed.
     static func reissue(in folder: KeyDirectory, adding names: NameSet) throws -> [UInt8] {
         let old: CertificateSigner = try signer(in: folder)
         guard let name = old.certificate.commonName, name.hasPrefix("Holdfast CA for ") else {
             throw Failure("meshctl did not create \(folder.path)/tls.crt, so it cannot reissue it")
         }
-        let constraints: NameSet = old.certificate.profile.names
+        let constraints: NameSet = old.certificate.profile.names.wellFormed
         return try makeCertificate(
             for: name, days: days, key: old.key,
             .authority(constraints.union(names.subtracting(names.permitted(by: constraints)))))

@@ -2,16 +2,10 @@
 
 import MeshCore
 import MeshCrypto
-import MeshTrust
 import MeshX509
 
 /// The names and addresses under which the servers of a site may serve.
 struct SiteNames {
-    /// No public website has a name under these.
-    private static let privateDomains: [String] = [
-        "localhost", "local", "internal", "home.arpa", "lan", "test", "example",
-    ]
-
     let hosts: NameSet
     /// This has all of `local`, because a server's DNS-SD name is unknown until it joins.
     /// Addresses are constrained only on request, because some clients cannot verify that.
@@ -22,37 +16,19 @@ struct SiteNames {
             values[key]?.split(separator: ",").map(String.init) ?? []
         }
         let networks: [String] = list("networks")
-        hosts = try NameSet(checking: list("hosts") + ["localhost", "127.0.0.1", "::1"])
+        // Version 0.4.0 may have declared a malformed host.
+        let valid: [String] = list("hosts").filter { SubjectAltName($0) != nil }
+        hosts = try NameSet(checking: valid + ["localhost", "127.0.0.1", "::1"])
         constraints = try NameSet(
             checking: ["local"]
                 + (networks.isEmpty ? Array(hosts.domains) : hosts.entries + networks))
-    }
-
-    /// The constraints of a new authority. They leave room for later sites, because widening them
-    /// means a visit to every device.
-    static func authorityConstraints(for fleet: FleetState) throws -> NameSet {
-        let base = try NameSet(checking: privateDomains)
-        let declared: [String] = try fleet.declarations.filter { $0.topic == "site" }.flatMap {
-            let hosts: NameSet = try SiteNames(declared: $0.values).hosts
-            return hosts.subtracting(hosts.permitted(by: base)).domains
-        }
-        return base.union(try NameSet(checking: declared.map(organisation)))
-    }
-
-    /// Guesses the registered domain: two labels, or three under a suffix such as `co.uk`.
-    private static func organisation(of host: String) -> String {
-        let labels: [Substring] = host.split(separator: ".")
-        let hasLongSuffix: Bool =
-            labels.count > 2 && labels[labels.count - 1].count == 2
-            && labels[labels.count - 2].count <= 3
-        return labels.suffix(hasLongSuffix ? 3 : 2).joined(separator: ".")
     }
 }
 
 /// Decides what the TLS certificate in a server's ticket says, within the limits of the authority.
 struct TicketCertificates {
     static let networksWarning: String =
-        "clients built on BoringSSL (the Swift client, meshctl --url and meshbridge) reject the certificates of a site with 'networks'"
+        "clients built on BoringSSL (Dart, Flutter, the Swift client, meshctl --url and meshbridge) reject the certificates of a site with 'networks'"
     private static let lifetime: Int64 = 820 * 86_400
 
     let authority: X509Certificate

@@ -5,10 +5,13 @@ import json
 import shutil
 import socket
 import ssl
+import subprocess
 import time
+from pathlib import Path
 
 import pytest
 from harness import Server, eventually
+from harness.brokers import CONDA_PREFIX
 from harness.clock import start_shifted
 from harness.namespaces import isolated
 
@@ -235,6 +238,53 @@ def test_an_old_authority_certifies_the_listed_hosts_until_it_is_reissued(sandbo
     chain.wait_until_published()
     chain.ctl("fleet", "apply", chain.online)
     eventually(lambda: chain.certificate("10.2.0.57"), "a certificate for the real address")
+
+
+def mbed_accepts(chain, host):
+    program = chain.sandbox.path / "mbed_client"
+    if not program.exists():
+        libraries = ["-lmbedtls", "-lmbedx509", "-lmbedcrypto"]
+        subprocess.run(["gcc", Path(__file__).with_name("mbed_client.c"), "-o", program, *libraries], check=True)
+    return chain.sandbox.run(str(program), chain.authority, host, "7373", check=False).returncode == 0
+
+
+def test_mbed_tls_connects_to_a_new_mesh_whose_plan_shows_the_domains(chain):
+    chain.declare({"york": {"servers": ["a"], "hosts": ["york.ica.se"]}}, domains=["acme.com"])
+    result = chain.ctl("fleet", "apply")
+    assert "+ TLS authority for acme.com corp example home home.arpa ica.se internal" in result.stdout
+    assert "may certify all of ica.se" in result.stdout + result.stderr
+    chain.box().start()
+    assert mbed_accepts(chain, "york.ica.se") and not mbed_accepts(chain, "leeds.ica.se")
+
+
+@pytest.mark.skipif(not (CONDA_PREFIX / "bin/deno").exists(), reason="needs micromamba")
+def test_rustls_connects_to_a_site_with_networks(chain):
+    chain.apply(hosts=["york.acme.com"], networks=["10.2.0.0/16"])
+    chain.box().start()
+    script = """
+        const socket = await Deno.connect({hostname: "127.0.0.1", port: 7373});
+        const caCerts = [Deno.readTextFileSync("keys/tls.crt")];
+        await (await Deno.startTls(socket, {hostname: "york.acme.com", caCerts})).handshake();
+        Deno.exit(0);
+    """
+    chain.sandbox.run(str(CONDA_PREFIX / "bin/deno"), "eval", script)
+
+
+def test_a_reissued_authority_loses_a_malformed_name_and_suits_mbed_tls(sandbox, chain):
+    (sandbox.path / "old.cnf").write_text(
+        "[req]\ndistinguished_name=name\nprompt=no\nx509_extensions=more\n[name]\nCN=Holdfast CA for acme\n[more]\n"
+        "subjectKeyIdentifier=hash\nbasicConstraints=critical,CA:TRUE,pathlen:1\nkeyUsage=critical,keyCertSign\n"
+        "nameConstraints=critical,permitted;DNS:0.256,permitted;DNS:local,permitted;DNS:localhost"
+    )
+    chain.openssl("genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out keys/tls.key")
+    chain.openssl("req -x509 -new -days 7300 -config old.cnf -key keys/tls.key -out keys/tls.crt")
+    result = chain.apply()
+    assert "malformed name 0.256" in result.stdout + result.stderr
+    chain.box().start()
+    assert not mbed_accepts(chain, "localhost")
+    chain.ctl("site", "reissue-authority", "--out=keys/tls.crt")
+    assert "DNS:0.256" not in chain.openssl("x509 -noout -text -in keys/tls.crt").stdout
+    assert mbed_accepts(chain, "localhost")
 
 
 def test_only_the_tickets_of_declared_sites_bring_tls_and_plaintext_turns_it_off(chain):

@@ -24,8 +24,11 @@ extension FleetFile.Namespace {
         guard policy.policy.merge != .counter else {
             throw document.error("counters cannot have a schema")
         }
-        let bytes: [UInt8] = Array(try document.json().utf8)
-        guard bytes.count <= Record.bodyBytesMax else {
+        // Converting what aliases have multiplied would take seconds.
+        let isSmall: Bool = document.yaml.byteCount <= Record.bodyBytesMax
+        guard let bytes: [UInt8] = isSmall ? Array(try document.json().utf8) : nil,
+            bytes.count <= Record.bodyBytesMax
+        else {
             throw document.error("the schema exceeds \(Record.bodyBytesMax) bytes as JSON")
         }
         _ = try document.locating { try ValueSchema(stored: bytes) }

@@ -4,6 +4,7 @@ import MeshContent
 import MeshCore
 import MeshReplication
 import MeshTrust
+import MeshX509
 import MeshYAML
 
 extension FleetFile {
@@ -13,10 +14,15 @@ extension FleetFile {
         let root: FleetNode = try Self.root(of: text)
         let members: [String: FleetNode] = try root.members(
             Level.members + [
-                "seeds", "groups", "sites", "namespaces", "statements", "channels", "tokens",
+                "seeds", "domains", "groups", "sites", "namespaces", "statements", "channels",
+                "tokens",
             ])
         level = try Level(members, line: root.line)
         seeds = try members["seeds"].map(Self.seeds) ?? []
+        domains =
+            try members["domains"]?.list(of: "a domain such as acme.com", where: NameSet.isDomain)
+            ?? []
+        domainsLine = members["domains"]?.line
         groups = try members["groups"]?.named(Level.init) ?? [:]
         for (name, node) in try members["namespaces"]?.entries() ?? [] {
             try node.locating { try NamespaceCommand.check(name: name) }
@@ -51,6 +57,7 @@ extension FleetFile {
 
     private static func seeds(_ node: FleetNode) throws -> [Address] {
         let texts: [String] = try node.list(of: "HOST:PORT") { Address($0) != nil }
+        for item in try node.items() { _ = try item.locating { try Address(seed: item.text()) } }
         return try node.locating { try SeedsCommand.addresses(texts) }
     }
 
@@ -166,6 +173,14 @@ extension FleetFile.Level {
             settings[name] = try node.locating {
                 try RemoteSettings.check(name: name, value: text, flagWords: SettingsText.flagWords)
             }
+            if name == "mesh.seeds" {
+                let seeds: [String] = settings[name]?.split(separator: ",").map(String.init) ?? []
+                _ = try node.locating { try seeds.map(Address.init(seed:)) }
+            }
+            if RemoteSettings.formats[name]?.kind == .number, text.hasSuffix(".000") {
+                doubts.append(node.error("'\(text)' is read as \(text.dropLast(4))"))
+            }
+            if text.contains("${") { doubts.append(node.error("variables are not expanded")) }
         }
     }
 }

@@ -20,8 +20,10 @@ enum FleetFileWriter {
             ("channels", named(file.channels, channel)),
             ("tokens", named(file.tokens) { $0.count == 1 ? grant($0[0]) : .list($0.map(grant)) }),
         ]
-        let seeds: Members = [("seeds", list(file.seeds.map(\.description)))]
-        let lines: [String] = [header] + map(seeds + level(file.level) + sections).document
+        let names: Members = [
+            ("seeds", list(file.seeds.map(\.description))), ("domains", list(file.domains)),
+        ]
+        let lines: [String] = [header] + map(names + level(file.level) + sections).document
         return lines.joined(separator: "\n") + "\n"
     }
 

@@ -34,8 +34,13 @@ struct CertificateSection: FleetSection {
         client = centre
     }
 
-    /// The certificates follow from the sites, and add nothing to a file.
-    func export(into file: inout FleetFile) {}
+    func export(into file: inout FleetFile) throws {
+        guard CertificateSigner.isAvailable, keys.hasFile("tls.crt") else { return }
+        let names: NameSet = try TLSAuthority.certificate(in: keys).profile.names.wellFormed
+        let implied: NameSet = names.permitted(
+            by: try NameSet(checking: AuthorityPlan.privateDomains))
+        file.domains = names.subtracting(implied).domains.sorted()
+    }
 
     func steps(toward file: FleetFile) async throws -> [FleetStep] {
         guard CertificateSigner.isAvailable, keys.hasFile("tls.crt") else { return [] }
@@ -94,7 +99,12 @@ struct CertificateSection: FleetSection {
             else { return nil }
             if let warning = rules.shortfall(for: names) { warnings.insert(warning) }
             let latest: X509Certificate = policy.latest(of: original, at: site)
-            guard latest.profile != profile || policy.isDue(latest) else { return nil }
+            // Mbed TLS gains nothing from a new intermediate until the authority is reissued.
+            let isOutdated: Bool =
+                latest.hasCriticalConstraints && !policy.authority.hasCriticalConstraints
+            guard latest.profile != profile || isOutdated || policy.isDue(latest) else {
+                return nil
+            }
             let installed = InstalledCertificate(
                 original: original, servers: [(server.node, latest)])
             if let reason = policy.objection(to: installed, at: site) {
@@ -103,7 +113,8 @@ struct CertificateSection: FleetSection {
             }
             return Update(
                 site: site.site, node: server.node, original: original, latest: latest,
-                profile: profile, lostHosts: latest.subjectNames.subtracting(names.hosts).entries)
+                profile: profile,
+                lostHosts: latest.subjectNames.wellFormed.subtracting(names.hosts).entries)
         }
     }
 

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshAPI
+import MeshClient
+import MeshTrust
+
+extension FleetReview {
+    /// Reads what the names of a file can refer to. A new mesh has no client.
+    init(of file: FleetFile, at client: NodeClient?) async throws {
+        self.init(file: file)
+        guard let client else { return }
+        namespaces = try await client.namespaces().namespaces
+        indexes = try await client.indexDefinitions()
+        statements = Set(try await client.statements().statements.map(\.name))
+    }
+
+    /// Reviews the declaration of a single command, and prints its doubts.
+    ///
+    /// - Parameter readsGroups: whether the check needs the sites and their groups.
+    /// - Returns: whether to ask for consent.
+    static func report(
+        at client: NodeClient, readsGroups: Bool = false, _ check: (FleetReview) throws -> [String]
+    ) async throws -> Bool {
+        var review: FleetReview
+        do {
+            review = try await FleetReview(of: FleetFile(), at: client.quiet)
+            if readsGroups { try await review.readSites(at: client.quiet) }
+        } catch  where error is Problem || error is FleetOverview.UnsupportedServer {
+            // A caller may have the right to declare, and none to list.
+            Console.report("! the declaration was not checked: \(Failure.message(of: error))")
+            return false
+        }
+        let doubts: [String] = try check(review)
+        for doubt in doubts { Console.report("! \(doubt)") }
+        return !doubts.isEmpty && Console.isInteractive
+    }
+
+    private mutating func readSites(at client: NodeClient) async throws {
+        let fleet = try await FleetOverview(client)
+        for server in fleet.servers where !server.isCentral {
+            let changed: [String: Bool] = fleet.state.groups(of: server.site)
+            file.sites[server.site, default: .init()].servers[server.node] = .init()
+            file.sites[server.site]?.groups += (server.ticketGroups + changed.keys).filter {
+                changed[$0] != false
+            }
+        }
+    }
+}

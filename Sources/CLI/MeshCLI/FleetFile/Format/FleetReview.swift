@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshAPI
+import MeshIndex
+import MeshQuery
+import MeshReplication
+import MeshTrust
+
+/// Asks whether declarations can take effect. A name resolves in the file, or else in the mesh.
+///
+/// What can never work is an error. What is probably a mistake is a *doubt*, which a terminal
+/// confirms and a script only prints. A single command reviews its declaration without a file.
+struct FleetReview {
+    var file: FleetFile = FleetFile()
+    /// What exists in the mesh.
+    var namespaces: [NamespaceView] = []
+    var indexes: [String: IndexDefinition] = [:]
+    var statements: Set<String> = []
+
+    /// Reviews every entry, and returns the doubts in the order of their lines.
+    func doubts() throws -> [FleetFileError] {
+        var all: [FleetFileError] = file.levels.flatMap(\.doubts)
+        func note(_ path: String, line: Int, _ check: () throws -> [String]) throws {
+            do {
+                all += try check().map { FleetFileError("\(path): \($0)", line: line) }
+            } catch let failure as Failure {
+                throw FleetFileError("\(path): \(failure.message)", line: line)
+            }
+        }
+        for (name, group) in file.groups.sortedByKey
+        where !group.settings.isEmpty || !group.upgrades.isEmpty {
+            try note("groups.\(name)", line: group.line) { doubts(aboutGroup: name) }
+        }
+        for (name, namespace) in file.namespaces.sortedByKey {
+            try note("namespaces.\(name)", line: namespace.line) {
+                doubts(about: namespace.policy, of: name)
+            }
+        }
+        for (name, statement) in file.statements.sortedByKey {
+            try note("statements.\(name)", line: statement.line) { try doubts(about: statement) }
+        }
+        for (name, grants) in file.tokens.sortedByKey {
+            for grant in grants {
+                try note("tokens.\(name)", line: grant.line) { doubts(about: grant) }
+            }
+        }
+        return all.sorted { ($0.line, $0.reason) < ($1.line, $1.reason) }
+    }
+
+    func doubts(about settings: PolicySettings, of name: String) -> [String] {
+        let policy: NamespacePolicy = settings.policy
+        guard policy.writers != .nobody else { return [] }
+        var doubts: [String] = []
+        if case .group(let group) = policy.audience { doubts += self.doubts(aboutGroup: group) }
+        if policy.audience == .all, policy.writers == .site {
+            doubts.append("no shop may write with audience all and writers site; use writers any")
+        }
+        // The unit m, which reads as months, is the reason. A period in force was confirmed.
+        if let period = settings.retention.period, (60..<86_400).contains(period.seconds),
+            period.seconds % 60 == 0, existing(name)?.retain != period.description
+        {
+            doubts.append("retain is only \(period.seconds / 60) minutes; for months, give days")
+        }
+        if case .site(let count) = settings.ack {
+            let small: [String] = file.sites.sortedByKey.filter { _, site in
+                site.servers.count < count && (site.isCentral == (policy.writers == .central))
+                    && Self.holds(site, audience: policy.audience.name)
+            }.map(\.key)
+            if !small.isEmpty {
+                doubts.append(
+                    "ack site:\(count) needs more servers at \(Console.abbreviated(small))")
+            }
+        }
+        return doubts
+    }
+
+    func doubts(about statement: FleetFile.Statement) throws -> [String] {
+        let all: [String: IndexDefinition] = indexes.merging(
+            file.namespaces.compactMapValues(\.index)
+        ) { $1 }
+        do {
+            let obstacle: String? = try SQLRehearsal.obstacle(
+                to: statement.sql, parameterCount: statement.parameters.count, over: all)
+            return obstacle.map { ["the statement fails with the declared indexes: \($0)"] } ?? []
+        } catch let refusal as SQLSandboxError {
+            throw Failure("the statement cannot run: \(refusal.reason)")
+        }
+    }
+
+    func doubts(about grant: FleetFile.TokenGrant) -> [String] {
+        let sites: [FleetFile.Site] = file.sites(of: grant).compactMap { file.sites[$0] }
+        if sites.isEmpty, !grant.sites.isEmpty { return ["'sites' selects no site"] }
+        return grant.allow.compactMap { AppGrant($0) }.compactMap { doubt(about: $0, at: sites) }
+    }
+
+    private func doubt(about grant: AppGrant, at sites: [FleetFile.Site]) -> String? {
+        let name: String = grant.namespace
+        if name == NamespacePolicy.statementNamespace, !grant.prefix.isEmpty {
+            let statement = String(decoding: grant.prefix, as: UTF8.self)
+            let isKnown: Bool = file.statements[statement] != nil || statements.contains(statement)
+            return isKnown ? nil : "statement '\(statement)' does not exist yet"
+        }
+        guard name != "*", !name.hasPrefix("_") else { return nil }
+        let declared: NamespacePolicy? = file.namespaces[name]?.policy.policy
+        guard let audience = declared?.audience.name ?? existing(name)?.audience else {
+            return "namespace '\(name)' does not exist yet"
+        }
+        guard !sites.isEmpty else { return nil }
+        guard sites.contains(where: { Self.holds($0, audience: audience) }) else {
+            return "none of its sites holds '\(name)', whose audience is \(audience)"
+        }
+        let writers: String? = declared?.writers.name ?? existing(name)?.writers
+        guard grant.right != .read, writers == "central", !sites.contains(where: \.isCentral)
+        else { return nil }
+        return "\(grant.text) cannot write at a shop, because '\(name)' has writers central"
+    }
+
+    private func doubts(aboutGroup name: String) -> [String] {
+        let isEmpty: Bool = !file.sites.values.contains { $0.groups.contains(name) }
+        return isEmpty && !file.sites.isEmpty ? ["no site is in the group '\(name)'"] : []
+    }
+
+    private func existing(_ name: String) -> NamespaceView? {
+        namespaces.first { $0.name == name && $0.current != false && $0.dropped != true }
+    }
+
+    private static func holds(_ site: FleetFile.Site, audience: String) -> Bool {
+        site.isCentral || !audience.hasPrefix("group:")
+            || site.groups.contains { audience == "group:\($0)" }
+    }
+}

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshX509
+
+/// Chooses the domains of a new TLS authority. They leave room for later sites, because widening
+/// them means a visit to every device.
+struct AuthorityPlan {
+    /// No public website has a name under these.
+    static let privateDomains: [String] = [
+        "localhost", "local", "internal", "home.arpa", "lan", "corp", "home", "test", "example",
+    ]
+    /// Registries sell the names below these labels, as in `co.uk`.
+    private static let registryLabels: Set<Substring> = [
+        "ac", "biz", "co", "com", "edu", "go", "gob", "gov", "ltd", "me", "ne", "net", "or", "org",
+        "plc",
+    ]
+
+    let constraints: NameSet
+    /// The domains of the hosts that the file's `domains` do not cover.
+    let assumed: [String]
+
+    init(for file: FleetFile) throws {
+        let stated = try NameSet(checking: Self.privateDomains + file.domains)
+        let hosts = try NameSet(checking: file.sites.values.flatMap(\.hosts))
+        let outside: Set<String> = hosts.subtracting(hosts.permitted(by: stated)).domains
+        assumed = Set(outside.map(Self.domain)).sorted()
+        constraints = stated.union(try NameSet(checking: assumed))
+    }
+
+    /// Only a fleet file creates the authority, and only with tickets, because another copy of the
+    /// key directory may have the one that the devices trust.
+    func creation(in keys: KeyDirectory) -> [FleetStep] {
+        guard CertificateSigner.isAvailable, !keys.hasFile("tls.key"), !keys.hasFile("tls.crt")
+        else { return [] }
+        let subject: String = "TLS authority for \(constraints.entries.joined(separator: " "))"
+        let cautions: [String] = assumed.map {
+            "for 20 years, the TLS authority may certify all of \($0); state your own 'domains'"
+        }
+        return [
+            FleetStep(.add, [subject], cautions: cautions) {
+                _ = try TLSAuthority(keys, constraints: constraints)
+                Console.report("created a TLS authority; clients must trust \(keys.path)/tls.crt")
+            }
+        ]
+    }
+
+    /// Compares a file with the authority that exists, which `apply` cannot change.
+    static func doubts(about file: FleetFile, in keys: KeyDirectory) throws -> [FleetFileError] {
+        guard CertificateSigner.isAvailable, keys.hasFile("tls.crt") else { return [] }
+        let rules = TicketCertificates(authority: try TLSAuthority.certificate(in: keys))
+        let names: NameSet = rules.authority.profile.names
+        var reasons: [String] = names.subtracting(names.wellFormed).entries.map {
+            "rustls rejects the TLS authority for its malformed name \($0) (see: meshctl site reissue-authority --help)"
+        }
+        if let refusal = rules.refusal(of: try NameSet(checking: file.domains)) {
+            reasons.append(refusal)
+        }
+        return reasons.map { FleetFileError($0, line: file.domainsLine ?? file.level.line) }
+    }
+
+    private static func domain(of host: String) -> String {
+        let labels: [Substring] = host.split(separator: ".")
+        let isUnderRegistry: Bool = labels.dropLast().last.map(registryLabels.contains) == true
+        return labels.suffix(isUnderRegistry ? 3 : 2).joined(separator: ".")
+    }
+}

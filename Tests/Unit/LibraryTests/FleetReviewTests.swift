@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Testing
+
+@testable import MeshCLI
+
+@Suite struct `The review of a fleet file` {
+    private static let base: String = """
+        groups: {north: {}}
+        sites: {york: {servers: [a], groups: [north]}, leeds: {servers: [a]}}
+        namespaces:
+          menu: {audience: 'group:north', writers: central, merge: log, index: {fields: [cents]}}
+
+        """
+
+    private static func doubts(_ entry: String) throws -> [FleetFileError] {
+        try FleetReview(file: FleetFile(text: base + entry)).doubts()
+    }
+
+    @Test(arguments: [
+        ("  o: {audience: 'group:nort', writers: site, merge: log}", "group 'nort'"),
+        ("  o: {audience: site, writers: site, merge: log, retain: 18m}", "18 minutes"),
+        ("  o: {audience: site, writers: site, merge: log, ack: 'site:2'}", "more servers"),
+        ("  o: {audience: all, writers: site, merge: log}", "no shop may write"),
+        ("tokens: {t: {sites: [york], allow: ['order:a']}}", "'order' does not exist"),
+        ("tokens: {t: {sites: [york], allow: ['menu:w']}}", "cannot write"),
+        ("tokens: {t: {sites: [leeds], allow: [menu]}}", "none of its sites"),
+        ("tokens: {t: {sites: [york], allow: ['_statements:r:s']}}", "statement 's'"),
+        ("statements: {s: SELECT price FROM menu}", "no such column"),
+        ("statements: {s: SELECT key FROM manu}", "no such table"),
+        ("statements: {s: 'SELECT key FROM menu WHERE cents < ?'}", "number of params"),
+        ("settings: {content.rate: 1.000}", "read as 1"),
+    ])
+    func `doubts what cannot take effect`(entry: String, reason: String) throws {
+        let doubts: [FleetFileError] = try Self.doubts(entry)
+        #expect(doubts.map(\.line) == [5])
+        #expect(doubts.first?.reason.contains(reason) == true)
+    }
+
+    @Test(arguments: [
+        "statements: {s: SELEKT key FORM orders}", "seeds: ['root@centre.example:7374']",
+        "seeds: ['${CENTRE}:7374']", "seeds: ['10.2.0.256:7374']", "domains: [10.2.0.011]",
+        "settings: {mesh.seeds: ['root@hq:7374']}",
+    ])
+    func `refuses what can never work`(entry: String) throws {
+        let error: FleetFileError = try #require(throws: FleetFileError.self) {
+            try Self.doubts(entry)
+        }
+        #expect(error.line == 5)
+    }
+
+    @Test(arguments: [
+        "statements: {s: {sql: 'SELECT key FROM menu WHERE cents < ?', parameters: [most]}}",
+        "seeds: ['my_centre:1', 'centre.example.:1', '[fe80::1%eth0]:1', '10.2.0.11:1']",
+        "tokens: {t: {sites: ['*'], allow: [menu, '*:w', _sql]}}",
+    ])
+    func `accepts what works`(entry: String) throws {
+        #expect(try Self.doubts(entry).isEmpty)
+    }
+
+    @Test(arguments: [
+        ("york.ica.se", "ica.se"), ("till.york.acme.com", "acme.com"),
+        ("york.acme.co.uk", "acme.co.uk"), ("acme.co.uk", "acme.co.uk"),
+    ])
+    func `leaves room for the next shop`(host: String, domain: String) throws {
+        let file = try FleetFile(text: "sites: {york: {servers: [a], hosts: [\(host), a.corp]}}")
+        #expect(try AuthorityPlan(for: file).assumed == [domain])
+    }
+
+    @Test func `counts the bytes of aliases`() throws {
+        let text = String(repeating: "x", count: 10_000)
+        let aliases = String(repeating: "*a, ", count: 2000)
+        let error: FleetFileError = try #require(throws: FleetFileError.self) {
+            try FleetFile(text: "seeds: [&a \(text), \(aliases)]")
+        }
+        #expect(error.reason.contains("16 MiB"))
+    }
+}
