@@ -7,8 +7,11 @@ struct FleetApply: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "apply", abstract: "Make the mesh match a fleet file.",
         discussion: """
-            Checks the whole file, prints the plan and carries it out. It asks for confirmation \
-            only if the plan has a warning or removes something. After an interruption, run it again.
+            Checks the whole file, prints the plan and carries it out. At a terminal it asks \
+            first. After an interruption, run it again.
+
+            What an earlier file declared and this one omits is removed. A script removes only \
+            settings, unless it gives --confirm the plan's ID from 'meshctl fleet diff'.
 
             For a new mesh, run it once without a server to get the tickets, and again with \
             --context once the central server has joined.
@@ -18,27 +21,25 @@ struct FleetApply: AsyncParsableCommand {
             """)
 
     @OptionGroup var input: FleetFileArgument
-    @Flag(help: "Also remove what the file does not list.") var prune: Bool = false
-    @Option(help: "The directory for the folders tickets and tokens.", completion: .directory)
-    var out: String = "."
-    @Option(repeating: "the mesh's name") var consent: Consent
+    @Option(repeating: "the plan's ID or the mesh's name") var consent: Consent
     @OptionGroup var keys: KeysOption
     @OptionGroup var connection: Connection
 
+    private var namesPlan: Bool { consent.name?.hasPrefix(FleetPlan.idPrefix) == true }
+    private var asks: Bool { Console.isInteractive && !consent.isGiven }
+
     func run() async throws {
+        // In 0.4.0 the mesh's name alone removed nothing, and scripts rely on that.
+        let removes: Bool = input.prune || namesPlan || asks
         let (plan, mesh): (FleetPlan, ManagedMesh) = try await input.plan {
             try await ManagedMesh(
-                try keys.folder(for: connection), at: connection, for: .tickets, out: out,
-                prunes: prune)
+                try keys.folder(for: connection), at: connection, for: .tickets, out: input.out,
+                prunes: removes)
         }
         plan.show()
-        let steps: [FleetStep] = prune ? plan.steps : plan.updates
-        if consent.isGiven
-            || steps.contains(where: { $0.action == .remove || !$0.warnings.isEmpty })
-        {
-            try consent.require(try mesh.keys.root().name, to: "apply this plan")
-        }
-        do { try await mesh.perform(steps) } catch {
+        let steps: [FleetStep] = plan.steps.filter { removes || !$0.isGuardedRemoval }
+        try confirm(steps, of: plan, in: mesh)
+        do { try await RevisionRecorder(mesh: mesh, plan: plan).perform(steps) } catch {
             Console.report("the plan was not completed; run the command again to apply the rest")
             throw error
         }
@@ -46,9 +47,10 @@ struct FleetApply: AsyncParsableCommand {
         try declared.record(plan.sites, in: mesh.keys)
         Console.report(
             steps.isEmpty ? "nothing was changed" : "applied \(Self.count(steps, "change"))")
-        if !prune, !plan.removals.isEmpty {
+        let skipped: [FleetStep] = plan.steps.filter { !removes && $0.isGuardedRemoval }
+        if !skipped.isEmpty {
             Console.report(
-                "skipped \(Self.count(plan.removals, "removal")), marked '-'; to remove, add --prune"
+                "! skipped \(Self.count(skipped, "removal")), so the mesh differs from the file; apply it at a terminal, or give --confirm the ID that 'meshctl fleet diff' prints"
             )
         }
         if mesh.client == nil {
@@ -59,6 +61,28 @@ struct FleetApply: AsyncParsableCommand {
                 meshctl context add hq --ssh HOST
                 meshctl fleet apply \(input.file) --context hq
                 """)
+        }
+    }
+
+    private func confirm(_ steps: [FleetStep], of plan: FleetPlan, in mesh: ManagedMesh) throws {
+        if namesPlan {
+            guard consent.name != plan.id else { return }
+            throw Failure(
+                "this is not the confirmed plan, because the file or the mesh has changed; nothing was done (run: meshctl fleet diff)"
+            )
+        }
+        if !steps.isEmpty, let last = mesh.memory.revisions.last {
+            Console.report("last applied by \(last.author), \(Console.date(last.timeMs))")
+        }
+        let cautions: [String] = steps.flatMap(\.cautions)
+        let isRisky: Bool = steps.contains { $0.isGuardedRemoval || !$0.warnings.isEmpty }
+        let isDoubtful: Bool = !cautions.isEmpty || (!steps.isEmpty && !plan.doubts.isEmpty)
+        if consent.isGiven || isRisky || (asks && isDoubtful) {
+            try consent.require(try mesh.keys.root().name, to: "apply this plan")
+        } else if asks, !steps.isEmpty {
+            try consent.require("yes", to: "apply this plan")
+        } else {
+            for caution in cautions { Console.report("warning: not confirmed: \(caution)") }
         }
     }
 

@@ -6,8 +6,8 @@ struct FleetDiff: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "diff", abstract: "Show how the mesh differs from a fleet file.",
         discussion: """
-            Marks what 'meshctl fleet apply' would add (+), change (~) and, with --prune, remove \
-            (-). Exits with 2 if anything differs.
+            Marks what 'meshctl fleet apply' would add (+), change (~) and remove (-), and prints \
+            the plan's ID for 'apply --confirm'. Exits with 2 if anything differs.
             """)
 
     @OptionGroup var input: FleetFileArgument
@@ -18,10 +18,12 @@ struct FleetDiff: AsyncParsableCommand {
     func run() async throws {
         try await output.show {
             let (plan, _): (FleetPlan, ManagedMesh) = try await input.plan {
-                try await ManagedMesh(try keys.unlockedFolder(for: connection), at: connection)
+                try await ManagedMesh(
+                    try keys.unlockedFolder(for: connection), at: connection, out: input.out)
             }
             let report: FleetPlan.Report = plan.report
             try output.list(report.differences, json: report, name: \.subject, table: plan.show)
+            if output.isTable, !plan.steps.isEmpty { Console.report("this is \(plan.id)") }
             return report.differences.isEmpty ? .success : ExitCode(2)
         }
     }

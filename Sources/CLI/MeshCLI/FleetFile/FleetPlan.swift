@@ -2,6 +2,9 @@
 
 /// The steps from a mesh to a fleet file, in the order in which they run.
 struct FleetPlan {
+    /// No mesh's name begins like this, so `--confirm` can take either.
+    static let idPrefix: String = "plan:"
+
     struct Difference: Encodable {
         let action: FleetStep.Action
         let subject: String
@@ -10,44 +13,90 @@ struct FleetPlan {
     struct Report: Encodable {
         let differences: [Difference]
         let warnings: [String]
+        let plan: String
     }
 
     /// The sites that the file declares.
     let sites: [String]
-    private(set) var updates: [FleetStep] = []
-    private(set) var removals: [FleetStep] = []
+    /// All that the file declares, as in `FleetFile.names`.
+    let names: Set<String>
+    /// A hash of the file.
+    let file: String
+    private(set) var steps: [FleetStep] = []
+    /// The subjects that no file has declared, which only `--prune` removes.
+    private(set) var foreign: [String] = []
+    /// What `FleetReview` found suspicious in the file.
+    var doubts: [String] = []
+    private let prunesForeign: Bool
+    private let lastRevision: String
+    /// What an earlier file declared and this one omits.
+    private var omitted: Set<String> = []
+    /// The omitted names that still exist in the mesh.
+    private var outstanding: Set<String> = []
 
-    init(from mesh: ManagedMesh, to file: FleetFile) async throws {
+    init(from mesh: ManagedMesh, to file: FleetFile, hash: String, prunesForeign: Bool) async throws
+    {
         sites = Array(file.sites.keys)
-        if let step = mesh.catchUp { updates.append(step) }
-        for section in try await mesh.observe() {
-            let steps: [FleetStep] = try await section.steps(toward: file).filter {
-                !$0.subjects.isEmpty
-            }
-            updates += steps.filter { $0.action != .remove }
-            removals = steps.filter { $0.action == .remove } + removals
+        names = file.names
+        self.file = hash
+        self.prunesForeign = prunesForeign
+        lastRevision = mesh.memory.revisions.last?.id ?? ""
+        // Without a centre, nothing shows whether an omitted name still exists.
+        if mesh.client != nil {
+            omitted = mesh.memory.names.subtracting(names).filter { !file.omitsParent(of: $0) }
         }
+        let owned: Set<String> = names.union(mesh.memory.names)
+        var removals: [FleetStep] = []
+        if let step = mesh.catchUp { steps.append(step) }
+        for section in try await mesh.observe() {
+            var own: [FleetStep] = []
+            for step in try await section.steps(toward: file) {
+                outstanding.formUnion(step.names)
+                let isForeign: Bool = !owned.isSuperset(of: step.names)
+                if isForeign { foreign += step.subjects }
+                if !step.subjects.isEmpty, !isForeign || prunesForeign { own.append(step) }
+            }
+            steps += own.filter { $0.action != .remove }
+            removals = own.filter { $0.action == .remove } + removals
+        }
+        steps += removals
     }
 
-    var steps: [FleetStep] { updates + removals }
+    /// Changes with the file, the last revision and the steps. It ignores the warnings' texts,
+    /// whose counts of records change all the time.
+    var id: String {
+        let parts: [String] = steps.flatMap { step -> [String] in
+            ["\(step.action) \(step.warnings.count)"] + (step.identity ?? step.subjects)
+        }
+        return Self.idPrefix + FleetRevision.hash([file, lastRevision] + parts)
+    }
+
+    /// The names that no file owns once these steps have run.
+    func released(by performed: [FleetStep]) -> [String] {
+        omitted.subtracting(outstanding.subtracting(performed.flatMap(\.names))).sorted()
+    }
 
     var report: Report {
         Report(
             differences: steps.flatMap { step in
                 step.subjects.map { Difference(action: step.action, subject: $0) }
-            }, warnings: steps.flatMap(\.warnings))
+            }, warnings: steps.flatMap { $0.warnings + $0.cautions } + doubts, plan: id)
     }
 
     func show() {
-        for step in steps {
-            let sign: String =
-                switch step.action {
-                case .add: "+"
-                case .change: "~"
-                case .remove: "-"
-                }
-            for subject in step.subjects { Console.line("\(sign) \(subject)") }
-            for warning in step.warnings { Console.line("! \(warning)") }
+        for line in steps.flatMap(\.lines) { Console.line(line) }
+        for doubt in doubts { Console.report("! \(doubt)") }
+        for name in omitted.sorted() where name.hasPrefix("channel ") || name == "list of seeds" {
+            Console.report("! the file no longer has the \(name), which cannot be removed")
+        }
+        if prunesForeign {
+            for subject in foreign {
+                Console.report("! --prune removes what no recorded file declared: \(subject)")
+            }
+        } else if !foreign.isEmpty {
+            Console.report(
+                "left alone \(Console.count(foreign.count, "item")) that no recorded file declared (run: meshctl fleet diff --prune)"
+            )
         }
     }
 }

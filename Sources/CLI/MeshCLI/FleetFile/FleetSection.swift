@@ -19,7 +19,7 @@ protocol FleetSection {
 struct FleetStep {
     enum Action: String, Encodable {
         case add, change
-        /// Runs only with `--prune`, after all other steps and in the reverse order of sections.
+        /// Runs after all other steps and in the reverse order of sections.
         case remove
     }
 
@@ -28,15 +28,42 @@ struct FleetStep {
     let subjects: [String]
     /// What the step puts at risk. A plan with a warning needs consent.
     let warnings: [String]
+    /// Risks that 0.4.0 took without asking, so a script is only warned of them.
+    let cautions: [String]
+    /// What a removal removes, as in `FleetFile.names`; empty if only a file can have made it.
+    let names: [String]
     let perform: () async throws -> Void
+    /// Whether a removal needs no consent.
+    var isRoutine: Bool = false
+    /// Replaces `subjects` in the plan's ID if those depend on the time.
+    var identity: [String]?
 
     init(
-        _ action: Action, _ subjects: [String], warnings: [String] = [],
-        perform: @escaping () async throws -> Void
+        _ action: Action, _ subjects: [String], warnings: [String] = [], cautions: [String] = [],
+        names: [String] = [], perform: @escaping () async throws -> Void
     ) {
         self.action = action
         self.subjects = subjects
         self.warnings = warnings
+        self.cautions = cautions
+        self.names = names
         self.perform = perform
+    }
+
+    /// Returns a step that never runs, so that names which cannot be removed now stay remembered.
+    static func postponing(_ names: [String]) -> FleetStep {
+        FleetStep(.remove, [], names: names) {}
+    }
+
+    var isGuardedRemoval: Bool { action == .remove && !isRoutine }
+
+    var lines: [String] {
+        let sign: String =
+            switch action {
+            case .add: "+"
+            case .change: "~"
+            case .remove: "-"
+            }
+        return subjects.map { "\(sign) \($0)" } + (warnings + cautions).map { "! \($0)" }
     }
 }

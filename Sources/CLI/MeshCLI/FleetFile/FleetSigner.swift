@@ -59,6 +59,9 @@ extension NodeClient {
             where problem.code == ErrorCode.fleetChangeRefused.rawValue
             && problem.detail.contains("fleet change version")
         {
+            if change.isPartOfRevision {
+                return Console.notice("! the connected server is too old to record revisions")
+            }
             guard change.isClaim else {
                 throw Failure(
                     "the connected server is too old to store \(change.setting.register); upgrade it"

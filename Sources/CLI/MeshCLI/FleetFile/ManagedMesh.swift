@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import FoundationEssentials
 import MeshAPI
 import MeshClient
 import MeshCrypto
@@ -16,13 +17,21 @@ final class ManagedMesh {
         ]
     }
 
+    static var author: String {
+        "\(ProcessInfo.processInfo.userName)@\(ProcessInfo.processInfo.hostName)"
+    }
+
     let keys: KeyDirectory
+    /// Distinguishes this copy of the key directory from the others.
+    let origin: String
     /// A central server; nil before the first one runs.
     let client: NodeClient?
     /// The directory that receives the folders `tickets` and `tokens`.
     let out: String
-    /// Whether the steps that remove will run too.
+    /// Whether the removals that need consent will run too.
     let prunes: Bool
+    /// The revisions before this run.
+    private(set) var memory: FleetMemory = FleetMemory()
     /// The servers that have joined.
     private(set) var servers: [FleetOverview.Server] = []
     /// The signed changes, including those of the steps that have run.
@@ -40,6 +49,9 @@ final class ManagedMesh {
         self.keys = keys
         self.out = out
         self.prunes = prunes
+        let base: String = keys.path.hasPrefix("/") ? "" : FileManager.default.currentDirectoryPath
+        let path: [Substring] = "\(base)/\(keys.path)".split(separator: "/").filter { $0 != "." }
+        origin = FleetRevision.hash([ProcessInfo.processInfo.hostName] + path.map(String.init))
         client = try await Self.centre(of: keys, at: connection)
         if let client {
             try await KeyCheck(use, of: keys, at: client).run()
@@ -53,6 +65,10 @@ final class ManagedMesh {
         }
         for change in try unsent.all() where state.succession(of: change.setting).admits(change) {
             if state.insert(change) { backlog.append(change) }
+        }
+        memory = FleetMemory(state)
+        if memory.unreadableCount > 0 {
+            Console.notice("! part of the history is unreadable, so a plan may lack removals")
         }
     }
 
@@ -95,22 +111,22 @@ final class ManagedMesh {
         return observed
     }
 
-    /// Sends the centre what was signed before it ran; nil if it has all of that.
+    /// Shows in a plan what `prepare` sends; nil if the centre has all of that.
     var catchUp: FleetStep? {
-        guard let client, !backlog.isEmpty else { return nil }
+        guard client != nil, !backlog.isEmpty else { return nil }
         let subject: String =
             "\(Console.count(backlog.count, "change")) signed before the centre ran"
-        return FleetStep(.add, [subject]) { [backlog, unsent] in
-            for change in backlog { try await client.send(change) }
-            try unsent.remove()
-        }
+        return FleetStep(.add, [subject]) {}
     }
 
-    /// Runs steps, and records whether the mesh still counts as new.
-    func perform(_ steps: [FleetStep]) async throws {
-        if client == nil, !unsent.exists { try unsent.append([]) }
-        if client != nil, backlog.isEmpty { try unsent.remove() }
-        for step in steps { try await step.perform() }
+    /// Sends the centre what was signed before it ran, or records that the mesh is still new.
+    func prepare() async throws {
+        guard let client else {
+            if !unsent.exists { try unsent.append([]) }
+            return
+        }
+        for change in backlog { try await client.send(change) }
+        try unsent.remove()
     }
 
     /// Signs the settings that are not in force. Without a centre, the key directory keeps them.

@@ -100,9 +100,11 @@ struct RotationPlan {
                 kind = "declarations"
                 allowlist.insert(mark)
             }
+            let text: String =
+                change.isPartOfRevision ? "history of 'fleet apply'" : "\(change.setting)"
             keep(
                 kind, change.document.body, context: .fleet,
-                text: "\(Console.date(change.created)): \(change.setting)")
+                text: "\(Console.date(change.created)): \(text)")
         }
     }
 

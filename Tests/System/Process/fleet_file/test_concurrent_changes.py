@@ -116,8 +116,9 @@ class Changes(Operators):
             server.ctl("fleet", "apply", f"--keys={folder}", "--confirm=test")
         self.two.stop()
         self.link(self.two)
-        eventually(lambda: len(changes(self.one)) == 6 and "concurrent" in policy(self.one, "orders"), "both sides")
+        eventually(lambda: len(changes(self.one)) == 10 and "concurrent" in policy(self.one, "orders"), "both sides")
         eventually(lambda: "change_conflict" in issues(self.one), "the conflict")
+        assert len(self.one.ctl("fleet", "history", "--output=name").stdout.split()) == 2
         self.one.ctl("fleet", "apply", "--confirm=test")
         eventually(lambda: "change_conflict" not in issues(self.one) | issues(self.two), "the conflicts to end")
 

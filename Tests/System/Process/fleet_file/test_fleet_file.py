@@ -210,7 +210,7 @@ def test_a_file_without_tokens_applies_at_a_centre_that_awaits_its_peer(sandbox,
     assert (sandbox.path / "tickets/york/a.ticket").exists()
 
 
-def test_only_prune_removes_and_risks_need_consent(sandbox, centre):
+def test_removals_and_risks_need_consent(sandbox, centre):
     text = without_settings(centre)
     fleet(centre, "apply", text)
     centre.ctl("put", "menu", "soup", '{"cents":450}')
@@ -228,7 +228,7 @@ def test_only_prune_removes_and_risks_need_consent(sandbox, centre):
 
     less = re.sub(r"(?m)^ +(orders|schema|cheap):.*\n|, groups: \[north\]", "", text)
     less = less.replace('"cents:number"', "ean").replace("mesh.metered: true", "content.keep: 3")
-    assert "skipped 6 removals" in fleet(centre, "apply", less).stderr
+    assert "skipped 5 removals" in fleet(centre, "apply", less).stderr
     assert "not confirmed" in fleet(centre, "apply", less, "--prune", status=ExitCode.ERROR).stderr
     assert fleet(centre, "diff", less, status=ExitCode.DEGRADED).stdout.splitlines() == [
         "- statement cheap",
@@ -236,7 +236,6 @@ def test_only_prune_removes_and_risks_need_consent(sandbox, centre):
         "- index menu: cents:number",
         "- namespace orders: retire it, and keep its records",
         "- group north: site york",
-        "- settings of group north: mesh.metered true",
     ]
     fleet(centre, "apply", less, *PRUNE)
     assert fleet(centre, "diff", less).stdout == ""

@@ -6,7 +6,7 @@ import MeshProcess
 
 /// The operator's consent to an irreversible action: a name, typed or given with `--confirm`.
 struct Consent {
-    fileprivate var name: String?
+    fileprivate(set) var name: String?
 
     /// Always asks at the prompt.
     static let prompt: Consent = Consent()

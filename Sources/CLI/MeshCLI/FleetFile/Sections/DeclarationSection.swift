@@ -46,21 +46,29 @@ struct DeclarationSection: FleetSection {
     func steps(toward file: FleetFile) throws -> [FleetStep] {
         var subjects: [FleetStep.Action: [String]] = [:]
         var warnings: [FleetStep.Action: [String]] = [:]
+        var routine: [String] = []
         var changes: [FleetChange.Setting] = []
         for (wanted, line) in entries(of: file) {
             let old: [String: String] = mesh.state.declared(wanted.topic, for: wanted.subject)
             let isContested: Bool = mesh.state.isContested(.declaration(wanted))
             guard old != wanted.values || isContested else { continue }
+            // A lost host or network locks clients out, whereas a setting has a trial.
+            let isGuarded: Bool = wanted.topic == Self.siteTopic
             let next = Declaration(
                 topic: wanted.topic, subject: wanted.subject,
-                values: mesh.prunes ? wanted.values : old.merging(wanted.values) { $1 })
+                values: mesh.prunes || !isGuarded
+                    ? wanted.values : old.merging(wanted.values) { $1 })
             if let problem = next.problem { throw FleetFileError(problem, line: line) }
             changes.append(.declaration(next))
             let title: String =
                 wanted.topic == Self.siteTopic
                 ? "\(wanted.subject)" : "\(wanted.topic) of \(wanted.subject)"
             for (action, text) in Self.differences(from: old, to: wanted.values) {
-                subjects[action, default: []].append("\(title): \(text)")
+                if action == .remove, !isGuarded {
+                    routine.append("\(title): \(text)")
+                } else {
+                    subjects[action, default: []].append("\(title): \(text)")
+                }
             }
             let was: String? = old["http.listen"]
             if let listen = wanted.values["http.listen"], listen != was, Self.isLocal(listen) {
@@ -72,11 +80,15 @@ struct DeclarationSection: FleetSection {
             }
         }
         // The first of these steps signs the final values, so that servers restart only once.
-        return [.add, .change, .remove].map { [changes] action in
+        var reset = FleetStep(.remove, routine) { [changes] in try await mesh.sign(changes) }
+        reset.isRoutine = true
+        let actions: [FleetStep.Action] = [.add, .change, .remove]
+        let steps: [FleetStep] = actions.map { [changes] action in
             FleetStep(action, subjects[action] ?? [], warnings: warnings[action] ?? []) {
                 try await mesh.sign(changes)
             }
         }
+        return steps + [reset]
     }
 
     private static func isLocal(_ listen: String) -> Bool {

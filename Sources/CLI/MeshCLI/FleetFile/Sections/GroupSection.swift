@@ -60,7 +60,16 @@ struct GroupSection: FleetSection {
             removed += present.union(contested).subtracting(site.groups).sorted().map { ($0, name) }
         }
         let warnings: [String] = objections(toGrowing: Set(added.map(\.group)), in: file)
-        return [step(.add, added, warnings: warnings), step(.remove, removed, warnings: [])]
+        let declared: [Membership] = removed.filter { mesh.memory.names.contains(Self.name($0)) }
+        let others: [Membership] = removed.filter { !mesh.memory.names.contains(Self.name($0)) }
+        return [
+            step(.add, added, warnings: warnings), step(.remove, declared, warnings: []),
+            step(.remove, others, warnings: []),
+        ]
+    }
+
+    private static func name(_ membership: Membership) -> String {
+        "group \(membership.site)/\(membership.group)"
     }
 
     private func objections(toGrowing groups: Set<String>, in file: FleetFile) -> [String] {
@@ -76,7 +85,10 @@ struct GroupSection: FleetSection {
     private func step(_ action: FleetStep.Action, _ all: [Membership], warnings: [String])
         -> FleetStep
     {
-        FleetStep(action, all.map { "group \($0.group): site \($0.site)" }, warnings: warnings) {
+        FleetStep(
+            action, all.map { "group \($0.group): site \($0.site)" }, warnings: warnings,
+            names: action == .remove ? all.map(Self.name) : []
+        ) {
             try await mesh.sign(
                 all.map { .membership(group: $0.group, site: $0.site, isMember: action == .add) })
             let sites: Set<String> = Set(all.map(\.site))

@@ -3,7 +3,7 @@
 import MeshClient
 import MeshQuery
 
-/// The indexes. A field that the file omits stays indexed until it is pruned.
+/// The indexes. A field that the file omits stays indexed until its removal is confirmed.
 struct IndexSection: FleetSection {
     private let client: NodeClient
     private let prunes: Bool
@@ -28,7 +28,9 @@ struct IndexSection: FleetSection {
             case (let old?, let new?): try steps(name, from: old, to: new, line: namespace.line)
             case (let old?, nil):
                 [
-                    FleetStep(.remove, ["index \(name): \(Self.summary(old))"]) {
+                    FleetStep(
+                        .remove, ["index \(name): \(Self.summary(old))"], names: ["index \(name)"]
+                    ) {
                         try await client.removeIndex(of: name)
                     }
                 ]
@@ -50,7 +52,7 @@ struct IndexSection: FleetSection {
                 next.texts.count <= IndexDefinition.textsMax
             else {
                 throw FleetFileError(
-                    "the index of '\(name)' has no room for its old and new fields; add --prune",
+                    "the index of '\(name)' has no room for its old and new fields; confirm the plan by its ID, or add --prune",
                     line: line)
             }
             let detail: String = "\(Self.summary(new)) (was \(Self.summary(old)))"

@@ -97,14 +97,33 @@ struct NamespaceSection: FleetSection {
         let retires: Bool = new.policy.writers == .nobody && old.policy.writers != .nobody
         return step(
             .change, name, detail: new.summary(replacing: old.settings), signing: new,
-            warnings: findings.warnings + (retires ? ["'\(name)' will refuse all writes"] : []))
+            warnings: findings.warnings + (retires ? ["'\(name)' will refuse all writes"] : []),
+            cautions: Self.cautions(of: name, from: old.settings, to: new))
+    }
+
+    private static func cautions(of name: String, from old: PolicySettings, to new: PolicySettings)
+        -> [String]
+    {
+        var cautions: [String] = []
+        if new.ack < old.ack {
+            cautions.append("writes to '\(name)' will be acknowledged with fewer copies")
+        }
+        // The cases are numbered from the narrowest to the widest, and then `nobody`.
+        let was: NamespacePolicy.Writers = old.policy.writers
+        if was != .nobody, new.policy.writers.rawValue < was.rawValue {
+            cautions.append("fewer servers will be allowed to write to '\(name)'")
+        }
+        return cautions
     }
 
     private func step(
         _ action: FleetStep.Action, _ name: String, detail: String,
-        signing settings: PolicySettings, warnings: [String] = []
+        signing settings: PolicySettings, warnings: [String] = [], cautions: [String] = []
     ) -> FleetStep {
-        FleetStep(action, ["namespace \(name): \(detail)"], warnings: warnings) {
+        FleetStep(
+            action, ["namespace \(name): \(detail)"], warnings: warnings, cautions: cautions,
+            names: action == .remove ? ["namespace \(name)"] : []
+        ) {
             try await KeyCheck(.policy(namespace: name), of: keys, at: client).run()
             try await PolicyEditor.submit(
                 settings, of: name, replacing: heads[name] ?? [], signedIn: keys, to: client)

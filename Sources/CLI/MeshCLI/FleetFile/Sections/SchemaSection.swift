@@ -35,7 +35,9 @@ struct SchemaSection: FleetSection {
             case (let old?, let new?) where try ValueSchema.areEqual(old, new): continue
             case (_?, nil):
                 steps.append(
-                    FleetStep(.remove, subjects) { try await client.removeSchema(of: name) })
+                    FleetStep(.remove, subjects, names: subjects) {
+                        try await client.removeSchema(of: name)
+                    })
             case (let old, let new?):
                 let warnings: [String] = try await warnings(new, of: name, line: namespace.line)
                 steps.append(

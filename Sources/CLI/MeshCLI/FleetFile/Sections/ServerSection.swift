@@ -75,6 +75,11 @@ struct ServerSection: FleetSection {
         var existing: [TicketOrder] = []
         for order in self.orders(in: file) {
             switch (servers[order.server], newestTickets[order.server]) {
+            case (nil, nil)
+            where mesh.memory.hasIssuedTicket(of: order.server, askedBy: mesh.origin):
+                Console.notice(
+                    "! \(order.server) is not a member, and another key directory has issued its ticket; if that is lost, run: meshctl ticket create"
+                )
             case (nil, nil): orders.append(order)
             case (nil, _?):
                 Console.notice(
@@ -99,7 +104,11 @@ struct ServerSection: FleetSection {
                 orders, to: folder.files(for: orders), fleet: mesh.state, provisions: true)
             Console.report("tickets written to \(folder.path): \(orders.count)")
         }
-        return [addition, try reissue(among: existing, in: file)] + removals(toward: file)
+        let reissued: FleetStep = try reissue(among: existing, in: file)
+        let authority: [FleetStep] =
+            orders.isEmpty && reissued.subjects.isEmpty
+            ? [] : try AuthorityPlan(for: file).creation(in: mesh.keys)
+        return authority + [addition, reissued] + removals(toward: file)
     }
 
     /// Replaces the unused tickets in the folder with which a host could not reach the centre. It
@@ -197,12 +206,34 @@ struct ServerSection: FleetSection {
             )
         }
         let tickets: [IssuedTicket] = unused.filter { file.sites[$0.site]?.servers[$0.node] == nil }
-        let step = FleetStep(
-            .remove, tickets.map { "ticket \($0.name) of \($0.server)" },
-            warnings: [TicketCommand.Cancel.warning]
-        ) {
-            try await mesh.keys.cancelUnused(tickets, at: client)
+        let byOwner: [Bool: [IssuedTicket]] = Dictionary(grouping: tickets) {
+            mesh.memory.names.contains("server \($0.server)")
         }
-        return [step]
+        let cancellations: [FleetStep] = [true, false].compactMap { byOwner[$0] }.map { batch in
+            FleetStep(
+                .remove, batch.map { "ticket \($0.name) of \($0.server)" },
+                warnings: [TicketCommand.Cancel.warning], names: batch.map { "server \($0.server)" }
+            ) {
+                try await mesh.keys.cancelUnused(batch, at: client)
+            }
+        }
+        return cancellations + [ticketsElsewhere(omittedBy: file)]
+    }
+
+    /// Only the key directory that issued a ticket knows its serial, and can cancel it.
+    private func ticketsElsewhere(omittedBy file: FleetFile) -> FleetStep {
+        let known: Set<String> = Set(servers.keys).union(newestTickets.keys)
+        let omitted: Set<String> = mesh.memory.names.subtracting(file.names)
+        let names: [String] = omitted.sorted().filter { name in
+            let server = String(name.trimmingPrefix("server "))
+            return !known.contains(server)
+                && mesh.memory.hasIssuedTicket(of: server, askedBy: mesh.origin)
+        }
+        for name in names {
+            Console.notice(
+                "! the ticket of \(name) may still be valid; apply this file with the key directory that issued it"
+            )
+        }
+        return .postponing(names)
     }
 }

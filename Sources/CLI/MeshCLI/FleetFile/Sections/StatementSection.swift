@@ -30,7 +30,7 @@ struct StatementSection: FleetSection {
         let surplus: [String] = statements.keys.filter { file.statements[$0] == nil }.sorted()
         return definitions
             + surplus.map { name in
-                FleetStep(.remove, ["statement \(name)"]) {
+                FleetStep(.remove, ["statement \(name)"], names: ["statement \(name)"]) {
                     try await client.remove(statement: name)
                 }
             }

@@ -9,6 +9,7 @@ struct TokenSection: FleetSection {
     private let issuer: TokenIssuer
     private let folder: String
     private let prunes: Bool
+    private let remembered: Set<String>
     private let now: UInt64 = SigningClock.now
 
     init?(observing mesh: ManagedMesh) {
@@ -18,6 +19,7 @@ struct TokenSection: FleetSection {
         issuer = TokenIssuer(client: client)
         folder = mesh.out + "/tokens"
         prunes = mesh.prunes
+        remembered = mesh.memory.names.filter { $0.hasPrefix("token ") }
     }
 
     /// An expired token is left out, because applying the file would make it valid again.
@@ -50,7 +52,7 @@ struct TokenSection: FleetSection {
         {
             // The list could only yield removals, which would be skipped.
             Console.notice("! the tokens were not compared: \(problem.detail)")
-            return []
+            return [.postponing(Array(remembered))]
         }
         var changedSites: Set<String> = []
         for (name, grants) in file.tokens.sortedByKey {
@@ -72,7 +74,8 @@ struct TokenSection: FleetSection {
             Console.notice("! \(warning)")
         }
         let removed: [TokenView] = undeclared.sortedByKey.map(\.value).filter {
-            $0.end > now && file.sites[$0.siteName] != nil
+            $0.end > now
+                && (file.sites[$0.siteName] != nil || remembered.contains("token \($0.fullName)"))
         }
         return steps + removed.map(revocation)
     }
@@ -115,16 +118,18 @@ struct TokenSection: FleetSection {
             let was: String = token.expiresMs.map { Console.date($0) } ?? "never"
             risks.append("expires sooner (was \(was)); to avoid that, change its 'days'")
         }
-        return FleetStep(
+        var step = FleetStep(
             .change, ["token \(token.fullName): \(details.joined(separator: ", "))"],
             warnings: risks.map { "the token \(token.fullName) \($0)" }
         ) {
             try await issuer.client.amendToken(token.name, change, site: token.site)
         }
+        step.identity = [token.fullName, "\(token.end)"] + token.allow
+        return step
     }
 
     private func revocation(of token: TokenView) -> FleetStep {
-        FleetStep(.remove, ["token \(token.fullName)"]) {
+        FleetStep(.remove, ["token \(token.fullName)"], names: ["token \(token.fullName)"]) {
             try await issuer.client.revokeToken(token.name, site: token.site)
         }
     }
