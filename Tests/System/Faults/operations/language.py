@@ -73,6 +73,7 @@ SIGNATURES = {
     "dump": ("SERVER",),
     "restore-dump": ("TARGET",),
     "race": ("SERVER", "FIRST", "SECOND"),
+    "edits": ("SERVER",),
 }
 POSTGRES_HEADER = "postgres"
 

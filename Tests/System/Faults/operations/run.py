@@ -12,6 +12,7 @@ from harness.pgcluster import Database
 
 from .box_office import BoxOffice
 from .checker import Violation, check, check_progress
+from .edits import Edits
 from .fleet import SHORT_PERIOD_SECONDS, Failure, Fleet
 from .language import NAMESPACES, OPENING, SERVERS, TILL_NAMESPACE, Operation
 from .model import Expect, Model, Scope, client_site, scope_at
@@ -87,6 +88,8 @@ class Run:
         if operation.kind == "race":
             race = Race(self.fleet, operation["SERVER"], f"race{next(self._numbers)}")
             race.run(operation["FIRST"], operation["SECOND"])
+        elif operation.kind == "edits":
+            Edits(self.fleet, operation["SERVER"], f"edits{next(self._numbers)}").run()
         else:
             self.fleet.perform(operation)
 
