@@ -41,21 +41,15 @@ class Edits:
         name = self._name
         rng = random.Random(name)
         shutil.copytree(self._fleet.sandbox.path / "keys", self._folder / "keys")
-        self._ctl(
-            f"token create --site={name} --name=manual --allow=menu:r --out={name}/manual.token"
-        )
-        commits: list[dict[str, str]] = [
-            {part: rng.choice(values) for part, values in CHOICES.items()}
-        ]
+        self._ctl(f"token create --site={name} --name=manual --allow=menu:r --out={name}/manual.token")
+        commits: list[dict[str, str]] = [{part: rng.choice(values) for part, values in CHOICES.items()}]
         for step in range(STEPS):
             # A cancelled ticket is never issued again, so servers are only added.
             servers = [f"s{number}" for number in range(1 + step // 3)]
             self._apply(commits[-1], servers, rng.choice(self._directories))
             self._check(commits[-1], servers)
             is_revert = len(commits) > 1 and rng.random() < REVERT_SHARE
-            commits.append(
-                rng.choice(commits[:-1]) if is_revert else edited(commits[-1], rng)
-            )
+            commits.append(rng.choice(commits[:-1]) if is_revert else edited(commits[-1], rng))
         # Erasures would wait for the holders of unused tickets.
         for keys in self._directories:
             for ticket in self._tickets(keys):
@@ -70,12 +64,7 @@ class Edits:
         if "group" in parts:
             site["groups"] = [name]
         if "namespace" in parts:
-            policy = {
-                "audience": "site",
-                "writers": "any",
-                "merge": "log",
-                "ack": parts["namespace"],
-            }
+            policy = {"audience": "site", "writers": "any", "merge": "log", "ack": parts["namespace"]}
             file["namespaces"] = {name: policy}
         if "statement" in parts:
             file["statements"] = {name: parts["statement"]}
@@ -83,37 +72,20 @@ class Edits:
             file["tokens"] = {"till": {"sites": [name], "allow": [parts["token"]]}}
         (self._folder / "fleet.yaml").write_text(json.dumps(file))
         arguments = [f"{name}/fleet.yaml", f"--keys={keys}", f"--out={name}"]
-        diff = self._fleet.nodes[self._server].active.ctl(
-            "fleet", "diff", *arguments, "--output=json", check=False
-        )
+        diff = self._fleet.nodes[self._server].active.ctl("fleet", "diff", *arguments, "--output=json", check=False)
         if not diff.stdout:
-            raise Failure(
-                Violation(
-                    "refused", f"fleet diff exits {diff.returncode}\n{diff.stderr}"
-                )
-            )
-        self._ctl(
-            f"fleet apply {' '.join(arguments)} --confirm={json.loads(diff.stdout)['plan']}"
-        )
+            raise Failure(Violation("refused", f"fleet diff exits {diff.returncode}\n{diff.stderr}"))
+        self._ctl(f"fleet apply {' '.join(arguments)} --confirm={json.loads(diff.stdout)['plan']}")
 
     def _check(self, parts: dict[str, str], servers: list[str]) -> None:
         expected = parts | {"manual": "menu:r", "tickets": " ".join(servers)}
         if (found := dict(self._observe())) != expected:
-            raise Failure(
-                Violation(
-                    "overwritten",
-                    f"the file declares {expected}, but the mesh has {found}",
-                )
-            )
+            raise Failure(Violation("overwritten", f"the file declares {expected}, but the mesh has {found}"))
 
     def _observe(self) -> Iterator[tuple[str, str]]:
         name = self._name
         for namespace in self._json("namespace list")["namespaces"]:
-            if (
-                namespace["name"] == name
-                and namespace.get("current")
-                and namespace["writers"] != "nobody"
-            ):
+            if namespace["name"] == name and namespace.get("current") and namespace["writers"] != "nobody":
                 yield "namespace", namespace.get("ack", "local")
         admin = self._fleet.nodes[self._server].active.admin
         for statement in admin("GET", "/v1/statements").json()["statements"]:
@@ -121,15 +93,8 @@ class Edits:
                 yield "statement", statement["sql"]
         for token in self._json(f"token list --site={name}")["tokens"]:
             if not token.get("revoked"):
-                yield (
-                    "token" if token["name"] == "till" else token["name"],
-                    " ".join(token["allow"]),
-                )
-        tickets = [
-            ticket["node"]
-            for keys in self._directories
-            for ticket in self._tickets(keys)
-        ]
+                yield ("token" if token["name"] == "till" else token["name"], " ".join(token["allow"]))
+        tickets = [ticket["node"] for keys in self._directories for ticket in self._tickets(keys)]
         yield "tickets", " ".join(sorted(tickets))
         # The server lists the changes from the oldest to the newest.
         signed: dict[str, str] = {}
@@ -138,11 +103,7 @@ class Edits:
         yield from ((part, value) for part, value in signed.items() if value)
 
     def _tickets(self, keys: str) -> list[Any]:
-        return [
-            ticket
-            for ticket in self._json(f"ticket list --keys={keys}")
-            if ticket["site"] == self._name
-        ]
+        return [ticket for ticket in self._json(f"ticket list --keys={keys}") if ticket["site"] == self._name]
 
     def _json(self, words: str) -> Any:
         return json.loads(self._ctl(f"{words} --output=json"))
@@ -153,9 +114,7 @@ class Edits:
 
 def edited(parts: dict[str, str], rng: random.Random) -> dict[str, str]:
     """Add, change or remove two parts."""
-    changes = {
-        part: rng.choice(["", *CHOICES[part]]) for part in rng.sample(list(CHOICES), 2)
-    }
+    changes = {part: rng.choice(["", *CHOICES[part]]) for part in rng.sample(list(CHOICES), 2)}
     return {part: value for part, value in (parts | changes).items() if value}
 
 
@@ -173,12 +132,7 @@ def decode(document: bytes, site: str) -> dict[str, str]:
     kind = number()
     if kind == MEMBERSHIP and (text(), text()) == (site, site):
         return {"group": "member" if number() else ""}
-    if (
-        kind == DECLARATION
-        and text() == "settings"
-        and number() == SITE_SUBJECT
-        and text() == site
-    ):
+    if kind == DECLARATION and text() == "settings" and number() == SITE_SUBJECT and text() == site:
         values = {text(): text(2) for _ in range(number())}
         return {"setting": values.get("content.keep", "")}
     return {}

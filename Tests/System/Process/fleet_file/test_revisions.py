@@ -28,9 +28,7 @@ def file(sites=None, **rest):
 
 
 def plan_id(centre, text):
-    return json.loads(
-        fleet(centre, "diff", text, "--output=json", status=ExitCode.DEGRADED).stdout
-    )["plan"]
+    return json.loads(fleet(centre, "diff", text, "--output=json", status=ExitCode.DEGRADED).stdout)["plan"]
 
 
 def history(centre):
@@ -42,10 +40,7 @@ def test_a_revert_removes_what_the_file_made_and_nothing_else(mesh, centre):
     centre.ctl("token", "create", "--name=console", "--allow=bridge:r", "--out=console")
     before = file({"york": {"servers": ["a"]}})
     after = file(
-        {
-            "york": {"servers": ["a"], "settings": {"content.keep": 3}},
-            "leads": {"servers": ["a"]},
-        },
+        {"york": {"servers": ["a"], "settings": {"content.keep": 3}}, "leads": {"servers": ["a"]}},
         namespaces={"orders": LOG},
         tokens={"till": {"sites": ["leads"], "allow": ["orders:a"]}},
     )
@@ -53,18 +48,10 @@ def test_a_revert_removes_what_the_file_made_and_nothing_else(mesh, centre):
     early = plan_id(centre, before)
 
     # The mesh's name removed nothing in 0.4.0.
-    assert (
-        "skipped 3 removals" in fleet(centre, "apply", before, "--confirm=test").stderr
-    )
+    assert "skipped 3 removals" in fleet(centre, "apply", before, "--confirm=test").stderr
     plan = fleet(centre, "diff", before, status=ExitCode.DEGRADED).stdout
-    assert [line.split()[1] for line in plan.splitlines() if line[0] == "-"] == [
-        "token",
-        "namespace",
-        "ticket",
-    ]
-    refusal = fleet(
-        centre, "apply", before, f"--confirm={early}", status=ExitCode.ERROR
-    )
+    assert [line.split()[1] for line in plan.splitlines() if line[0] == "-"] == ["token", "namespace", "ticket"]
+    refusal = fleet(centre, "apply", before, f"--confirm={early}", status=ExitCode.ERROR)
     assert "not the confirmed plan" in refusal.stderr
     fleet(centre, "apply", before, f"--confirm={plan_id(centre, before)}")
     assert "left alone 2 items" in fleet(centre, "diff", before).stderr
@@ -73,44 +60,23 @@ def test_a_revert_removes_what_the_file_made_and_nothing_else(mesh, centre):
 
     revisions = history(centre)
     assert [revision["is_complete"] for revision in revisions] == [True] * 3
-    assert (
-        centre.ctl("fleet", "history", revisions[1]["id"]).stdout
-        == "- settings of site york: content.keep 3\n"
-    )
+    assert centre.ctl("fleet", "history", revisions[1]["id"]).stdout == "- settings of site york: content.keep 3\n"
 
     # The name is free again for a single command.
-    centre.ctl(
-        "token",
-        "create",
-        "--site=leads",
-        "--name=till",
-        "--allow=bridge:r",
-        "--out=till",
-    )
+    centre.ctl("token", "create", "--site=leads", "--name=till", "--allow=bridge:r", "--out=till")
     fleet(centre, "diff", before)
 
 
 def test_an_old_file_asks_at_a_terminal_and_warns_in_a_script(sandbox, centre):
     seeds = [centre.address, "127.0.0.1:1"]
-    fleet(
-        centre,
-        "apply",
-        file(seeds=seeds, namespaces={"orders": LOG | {"ack": "site:2"}}),
-    )
+    fleet(centre, "apply", file(seeds=seeds, namespaces={"orders": LOG | {"ack": "site:2"}}))
     old = file(seeds=seeds[:1], namespaces={"orders": LOG})
     (sandbox.path / "fleet.yaml").write_text(old)
     keyboard, terminal = pty.openpty()
     with open(keyboard, "wb"), open(terminal, "rb"):
         os.write(keyboard, b"yes\n")
-        command = [
-            sandbox.programs / "meshctl",
-            "fleet",
-            "apply",
-            f"--data={centre.data}",
-        ]
-        asked = subprocess.run(
-            command, stdin=terminal, capture_output=True, text=True, cwd=sandbox.path
-        )
+        command = [sandbox.programs / "meshctl", "fleet", "apply", f"--data={centre.data}"]
+        asked = subprocess.run(command, stdin=terminal, capture_output=True, text=True, cwd=sandbox.path)
     assert "last applied by" in asked.stderr
     assert "not confirmed; nothing was done" in asked.stderr
     assert fleet(centre, "apply", old).stderr.count("warning: not confirmed") == 2
@@ -123,10 +89,7 @@ def test_another_key_directory_issues_no_second_ticket(sandbox, mesh, centre):
     again = fleet(centre, "apply", text, "--keys=copy", "--out=other")
     assert again.stdout == ""
     assert "another key directory has issued its ticket" in again.stderr
-    assert (
-        "server hull/a may still be valid"
-        in fleet(centre, "apply", file(), "--keys=copy").stderr
-    )
+    assert "server hull/a may still be valid" in fleet(centre, "apply", file(), "--keys=copy").stderr
     assert "- ticket" in fleet(centre, "diff", file(), status=ExitCode.DEGRADED).stdout
 
 
