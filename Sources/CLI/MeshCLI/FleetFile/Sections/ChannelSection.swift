@@ -40,10 +40,8 @@ struct ChannelSection: FleetSection {
 
     /// A file that plans upgrades implies their channel, so that the root keys can go offline.
     private func channels(in file: FleetFile) -> [String: FleetFile.Channel] {
-        var levels: [FleetFile.Level] = [file.level] + file.groups.values
-        for site in file.sites.values { levels += [site.level] + site.servers.values }
         guard delegations[UpgradeGate.channel] == nil,
-            let line = levels.filter({ !$0.upgrades.isEmpty }).map(\.line).min()
+            let line = file.levels.filter({ !$0.upgrades.isEmpty }).map(\.line).min()
         else { return file.channels }
         return file.channels.merging([UpgradeGate.channel: .init(line: line)]) { own, _ in own }
     }
