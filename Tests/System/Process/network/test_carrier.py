@@ -82,11 +82,12 @@ class TestPaths:
         def uses(network):
             return re.search(network, airport.links("s1-1").get("s1-2", ""))
 
-        eventually(lambda: uses(r"^10\.77\.|%eth0"), "the better interface")
+        better = r"^10\.77\.|^\[fd77:|%eth0"
+        eventually(lambda: uses(better), "the better interface")
         airport.lab.exec("sw-s1", "ip", "link", "set", "p2", "down")
         eventually(lambda: uses(r"^10\.78\.|%eth1"), "the other interface", 60)
         airport.lab.exec("sw-s1", "ip", "link", "set", "p2", "up")
-        eventually(lambda: uses(r"^10\.77\.|%eth0"), "the better interface again", 60)
+        eventually(lambda: uses(better), "the better interface again", 60)
 
     @pytest.mark.parametrize("priority", [0, 9])
     def test_an_empty_server_fills_from_its_neighbour(self, airport, priority):
