@@ -67,6 +67,12 @@ import Testing
         #expect(try AuthorityPlan(for: file).assumed == [domain])
     }
 
+    @Test func `only doubts a malformed statement that is already saved`() throws {
+        let file = try FleetFile(text: Self.base + "statements: {s: SELEKT 1}")
+        let review = FleetReview(file: file, statements: ["s": "SELEKT 1"])
+        #expect(try review.doubts().map(\.line) == [5])
+    }
+
     @Test func `counts the bytes of aliases`() throws {
         let text = String(repeating: "x", count: 10_000)
         let aliases = String(repeating: "*a, ", count: 2000)

@@ -84,7 +84,10 @@ struct FleetPlan {
     }
 
     func show() {
-        for line in steps.flatMap(\.lines) { Console.line(line) }
+        for step in steps {
+            for line in step.lines { Console.line(line) }
+            for warning in step.warnings + step.cautions { Console.line("! \(warning)") }
+        }
         for doubt in doubts { Console.report("! \(doubt)") }
         for name in omitted.sorted() where name.hasPrefix("channel ") || name == "list of seeds" {
             Console.report("! the file no longer has the \(name), which cannot be removed")

@@ -19,7 +19,7 @@ struct FleetRevision: Codable {
     /// A hash of the fleet file.
     let file: String
     let changeCount: Int
-    /// The first lines of the plan.
+    /// The first lines of the plan. Warnings may quote a record, so they are not stored.
     var plan: [String]
     var isComplete: Bool = false
 

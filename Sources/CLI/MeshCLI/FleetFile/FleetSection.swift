@@ -57,6 +57,7 @@ struct FleetStep {
 
     var isGuardedRemoval: Bool { action == .remove && !isRoutine }
 
+    /// The subjects with their signs.
     var lines: [String] {
         let sign: String =
             switch action {
@@ -64,6 +65,6 @@ struct FleetStep {
             case .change: "~"
             case .remove: "-"
             }
-        return subjects.map { "\(sign) \($0)" } + (warnings + cautions).map { "! \($0)" }
+        return subjects.map { "\(sign) \($0)" }
     }
 }

@@ -93,6 +93,16 @@ def test_another_key_directory_issues_no_second_ticket(sandbox, mesh, centre):
     assert "- ticket" in fleet(centre, "diff", file(), status=ExitCode.DEGRADED).stdout
 
 
+def test_a_revision_quotes_no_record_and_an_idle_run_stores_none(centre):
+    fleet(centre, "apply", file(namespaces={"orders": LOG}))
+    centre.ctl("put", "orders", "ann-smith", "{}")
+    strict = file(namespaces={"orders": LOG | {"schema": {"required": ["cents"]}}})
+    assert "ann-smith" in fleet(centre, "apply", strict, "--confirm=test").stdout
+    fleet(centre, "apply", strict)
+    _, last = history(centre)
+    assert last["plan"] == ["+ schema orders"]
+
+
 def test_a_revision_may_be_larger_than_a_declaration(centre):
     servers = [os.urandom(24).hex() for _ in range(250)]
     fleet(centre, "apply", file({"hull": {"servers": servers}}))

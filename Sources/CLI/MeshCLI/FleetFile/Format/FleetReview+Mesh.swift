@@ -11,7 +11,7 @@ extension FleetReview {
         guard let client else { return }
         namespaces = try await client.namespaces().namespaces
         indexes = try await client.indexDefinitions()
-        statements = Set(try await client.statements().statements.map(\.name))
+        for view in try await client.statements().statements { statements[view.name] = view.sql }
     }
 
     /// Reviews the declaration of a single command, and prints its doubts.

@@ -15,7 +15,8 @@ struct FleetReview {
     /// What exists in the mesh.
     var namespaces: [NamespaceView] = []
     var indexes: [String: IndexDefinition] = [:]
-    var statements: Set<String> = []
+    /// The SQL text, by name.
+    var statements: [String: String] = [:]
 
     /// Reviews every entry, and returns the doubts in the order of their lines.
     func doubts() throws -> [FleetFileError] {
@@ -83,7 +84,10 @@ struct FleetReview {
                 to: statement.sql, parameterCount: statement.parameters.count, over: all)
             return obstacle.map { ["the statement fails with the declared indexes: \($0)"] } ?? []
         } catch let refusal as SQLSandboxError {
-            throw Failure("the statement cannot run: \(refusal.reason)")
+            let reason: String = "the statement cannot run: \(refusal.reason)"
+            // Version 0.4.0 saved any text, and such a statement must not block the whole file.
+            guard statements.values.contains(statement.sql) else { throw Failure(reason) }
+            return [reason]
         }
     }
 
@@ -97,7 +101,7 @@ struct FleetReview {
         let name: String = grant.namespace
         if name == NamespacePolicy.statementNamespace, !grant.prefix.isEmpty {
             let statement = String(decoding: grant.prefix, as: UTF8.self)
-            let isKnown: Bool = file.statements[statement] != nil || statements.contains(statement)
+            let isKnown: Bool = file.statements[statement] != nil || statements[statement] != nil
             return isKnown ? nil : "statement '\(statement)' does not exist yet"
         }
         guard name != "*", !name.hasPrefix("_") else { return nil }
