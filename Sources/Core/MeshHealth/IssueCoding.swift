@@ -2,7 +2,7 @@
 
 internal import MeshCore
 internal import MeshEngine
-internal import MeshMembership
+package import MeshMembership
 
 extension ReportedIssue {
     private static let textBytesMax: Int = 400
@@ -34,6 +34,14 @@ extension ReportedIssue {
             return HealthIssue(.unknownTrouble, name, with: [.cause: .text(code)])
         }
         return HealthIssue(issueCode, name, with: values)
+    }
+
+    /// Nil if the issue has no cause, or this release cannot read it.
+    package var cause: String? {
+        guard let values = try? parameters(), case .text(let text) = values[.cause] else {
+            return nil
+        }
+        return text
     }
 
     private func parameters() throws(WireError) -> [HealthIssue.Parameter: HealthIssue.Value] {

@@ -117,6 +117,13 @@ import Testing
         #expect(watch.observe(seen, restarts: 0, after: .seconds(45)) == expected)
     }
 
+    @Test func `is not blamed for a revoked or expired token, or a slow disk`() {
+        let foreign: [String?] = ["token_revoked", "token_expired", "disk"]
+        let possible: [String?] = [nil, "unauthorised", "tls_not_offered"]
+        #expect(foreign.map(StepVerdict.canBring(cause:)) == [false, false, false])
+        #expect(possible.map(StepVerdict.canBring(cause:)) == [true, true, true])
+    }
+
     @Test func `is postponed by two outages of the WAN, and fails with a third`() {
         var installation: Installation = after()
         for isLast in [false, false, true] {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import MeshCore
+import MeshMembership
 import Testing
 
 @testable import MeshHealth
@@ -126,6 +127,12 @@ private struct ClientHarness {
         #expect(!harness.facts.requests.isRefusingKnownHost(at: harness.now))
         #expect(harness.run(30, [.unauthenticated(1, cause)]) == [.requestsRefused])
         #expect(harness.run(5, [Traffic(host: "10.0.1.1", served: 1)]) == [])
+    }
+
+    @Test func `a report keeps the cause of an issue`() {
+        let refused = HealthIssue(.requestsRefused, "york/a", with: [.cause: .text("forbidden")])
+        #expect(ReportedIssue(refused).cause == "forbidden")
+        #expect(ReportedIssue(HealthIssue(.requestsSlow, "york/a")).cause == nil)
     }
 
     @Test func `the handshakes of scanners are no issue`() {

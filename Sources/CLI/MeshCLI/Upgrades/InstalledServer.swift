@@ -68,7 +68,10 @@ struct InstalledServer {
     func issues() async throws -> Set<String> {
         let status: StatusView = try await request { try await $0.status() }
         let name: String = "\(status.site)/\(status.node)"
-        return Set((status.issues ?? []).filter { $0.subject == name }.map(\.code))
+        let relevant: [IssueView] = (status.issues ?? []).filter {
+            $0.subject == name && StepVerdict.canBring(cause: $0.parameters["cause"]?.description)
+        }
+        return Set(relevant.map(\.code))
     }
 
     func restart(for installation: Installation) async throws -> Installation.Outcome {

@@ -18,6 +18,12 @@ package enum StepVerdict: Equatable, Sendable {
     /// A restarted server needs this long to notice that it refuses a busy client.
     package static let observationTime: Duration = .seconds(45)
 
+    /// Whether a step can bring an issue with this `cause`. Any other issue must be left out, or it
+    /// would undo a good step, and hide a new issue with the same code after a bad one.
+    package static func canBring(cause: String?) -> Bool {
+        cause != "token_revoked" && cause != "token_expired" && cause != "disk"
+    }
+
     /// - Parameter before: the issues that preceded the step, which may be meant to cure them.
     package init(isRunning: Bool, isReporting: Bool, issues: Set<String>, before: Set<String>) {
         if !isRunning {

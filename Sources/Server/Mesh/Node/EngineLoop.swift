@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshContent
 internal import MeshCore
 internal import MeshEngine
+internal import MeshHealth
 internal import MeshMembership
 internal import MeshRuntime
 internal import MeshTrust
@@ -91,7 +93,10 @@ struct EngineLoop {
     /// The codes of each server's own issues, if it is up and its report is fresh.
     private func reportedIssues(_ engine: Engine) -> [NodeID: Set<String>] {
         func codes(_ issues: [ReportedIssue]) -> Set<String> {
-            Set(issues.filter(\.subject.isEmpty).map(\.code))
+            let relevant: [ReportedIssue] = issues.filter {
+                $0.subject.isEmpty && StepVerdict.canBring(cause: $0.cause)
+            }
+            return Set(relevant.map(\.code))
         }
         let now: Instant = clock.now
         var issues: [NodeID: Set<String>] = [:]

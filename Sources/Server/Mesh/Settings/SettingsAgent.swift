@@ -2,6 +2,7 @@
 
 internal import Logging
 package import MeshAPI
+internal import MeshContent
 internal import MeshCore
 internal import MeshEngine
 internal import MeshHealth
@@ -149,8 +150,9 @@ struct SettingsAgent: Sendable {
         let remote: [Member] = members.filter { $0.isCentral != own.ticket.isCentral }
         facts.isCentral = own.ticket.isCentral
         facts.hasWAN = !remote.isEmpty
-        facts.issues = Set(
-            clients.issues(of: own.ticket.fullName, at: snapshot.at).map(\.code.rawValue))
+        let issues: [HealthIssue] = clients.issues(of: own.ticket.fullName, at: snapshot.at)
+            .filter { StepVerdict.canBring(cause: $0.text(.cause)) }
+        facts.issues = Set(issues.map(\.code.rawValue))
         facts.isRefusingClient = clients.requests.isRefusingKnownHost(at: sources.clock.now)
         let conditions: [SettingsTrial.Condition: Bool] = [
             .listening: true,
