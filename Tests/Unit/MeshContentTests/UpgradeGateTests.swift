@@ -156,8 +156,14 @@ import Testing
 
     @Test func `halts for a new issue of clients, even if the installer missed it`() {
         let broken: Set<String> = ["url_failing"]
-        #expect(
-            decisions([("preparing", []), ("installing", broken), ("", broken)]) == [[], [], [nil]])
+        let reports: [(String, Set<String>?)] = [
+            ("preparing", []), ("installing", broken), ("", broken), ("", broken), ("", broken),
+        ]
+        #expect(decisions(reports) == [[], [], [], [], [nil]])
+    }
+
+    @Test func `only waits for an issue that ends soon`() {
+        #expect(decisions([("", []), ("", ["requests_slow"]), ("", [])]) == [[], [], [1]])
     }
 
     @Test func `opens a stage despite an earlier issue`() {

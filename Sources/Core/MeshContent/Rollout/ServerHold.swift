@@ -4,14 +4,20 @@ internal import MeshCore
 
 /// What a central server has seen of one server while its stage is being tested.
 struct ServerHold: Sendable {
+    /// A halt is final and a hold lasts hours, so an issue that ends sooner only delays the stage.
+    private static let failureTime: Duration = .seconds(180)
+
     /// Nil until the server has reported. The issues in its first report count as old.
     private var issuesBefore: Set<String>?
+    private var failingSince: Instant?
     private(set) var verdict: StepVerdict = .pending
     /// Whether it has succeeded after the hold time, so that a stage's servers need not all be
     /// online at once.
     private(set) var hasPassed: Bool = false
 
-    mutating func observe(_ status: ChannelProgress?, issues: Set<String>?, of release: Release) {
+    mutating func observe(
+        _ status: ChannelProgress?, issues: Set<String>?, of release: Release, at now: Instant
+    ) {
         let isRunning: Bool = Self.hasVerified(release.number, status)
         // An upgrade's files are active long before the installer begins.
         let hasBegun: Bool =
@@ -23,14 +29,17 @@ struct ServerHold: Sendable {
         verdict = StepVerdict(
             isRunning: isRunning, isReporting: issues != nil, issues: issues ?? [],
             before: issuesBefore ?? [])
-        if !isRunning { hasPassed = false }
+        failingSince = if case .failed = verdict { failingSince ?? now } else { nil }
+        if !isRunning || failingSince != nil { hasPassed = false }
     }
 
     mutating func endHoldTime() {
         if verdict == .succeeded { hasPassed = true }
     }
 
-    var hasFailed: Bool { if case .failed = verdict { true } else { false } }
+    func hasFailed(at now: Instant) -> Bool {
+        failingSince.map { now.since($0) >= Self.failureTime } ?? false
+    }
 
     /// Whether a server serves the release and has passed its probe. A later `target` also proves
     /// that, because a server reports one only after the probe.

@@ -45,7 +45,7 @@ struct StageCoordinator: Sendable {
                 var servers: [NodeID: ServerHold] = [:]
                 for (member, status) in zip(members, reports) {
                     var hold: ServerHold = earlierHolds[opening]?[member.node] ?? ServerHold()
-                    hold.observe(status, issues: member.issues, of: release)
+                    hold.observe(status, issues: member.issues, of: release, at: now)
                     servers[member.node] = hold
                 }
                 if reports.isEmpty, isRefilling { continue }
@@ -57,7 +57,7 @@ struct StageCoordinator: Sendable {
                 // Other failures than these, such as a full disk, say nothing about the release and
                 // merely delay the stage.
                 if reports.contains(where: { $0?.phase == .refused && $0?.target == number })
-                    || servers.values.contains(where: \.hasFailed)
+                    || servers.values.contains(where: { $0.hasFailed(at: now) })
                 {
                     let halt = StageDecision(channel: channel, release: number, stage: nil)
                     if !decisions.contains(halt) { decisions.append(halt) }
