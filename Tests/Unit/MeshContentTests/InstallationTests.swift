@@ -93,6 +93,12 @@ import Testing
         #expect(after(.broken("x"), .exits).phase == .failed)
     }
 
+    @Test func `needs the centre for a version that lost it and cannot go back`() {
+        #expect(after(.offline, .exits).needsCentre)
+        #expect(after(.offline, .exits, .healthy).phase == .installed)
+        #expect(after(.offline, .exits, .offline).phase == .failed)
+    }
+
     @Test func `survives two power cuts, and blames the package for a third`() {
         var installation: Installation = after()
         for phase: Installation.Phase in [.installing, .installing, .restoring, .restoring] {

@@ -89,7 +89,9 @@ package struct Installation: Codable, Equatable, Sendable {
     package var isFinished: Bool { phase == .installed || phase == .failed }
 
     /// A new version that loses the centre could not be corrected from there.
-    package var needsCentre: Bool { phase == .installing && reachedCentre }
+    package var needsCentre: Bool {
+        (phase == .installing && reachedCentre) || (phase == .reinstating && isPostponed == true)
+    }
 
     /// A server reports `restoring` as a failure, which would halt the rollout.
     package var reportedPhase: Phase {
