@@ -89,11 +89,14 @@ def test_installers_repeat_their_results_and_accept_the_next_release(sandbox, ex
     previous = package(sandbox, "90.0")
     hosts = [Host(centre, package(sandbox, "90.1")), Host(shop, previous)]
     assert [host.run_installer() for host in hosts] == ["1.2 installed", "1.2 failed"]
-    eventually(lambda: rollout(centre)["servers"] == expected["servers"], "the reports")
+    running = {"running": centre.ctl("--version").stdout.strip()}
+    eventually(lambda: rollout(centre)["servers"] == [row | running for row in expected["servers"]], "the reports")
     assert_contains(rollout(centre), expected, "the rollout")
 
-    # To publish the previous package gives the upgrade up. Each host verifies it with the keys that it has pinned.
+    # The previous package takes the centre back. Each host verifies it with the keys that it has pinned.
     centre.ctl("upgrade", "publish", previous, "--hold=0")
     for host in hosts:
         eventually(lambda host=host: host.run_installer() == "1.4 installed", f"the release at {host.server.name}")
+    for host in hosts:
+        assert "Version: 90.0" in (host.folder / "lib/dpkg/status").read_text()
     eventually(lambda: centre.ctl("upgrade", "status", check=False).returncode == 0, "the end of the rollout")

@@ -56,7 +56,7 @@ extension TestNode {
         }
     }
 
-    @Test func `are taken back after 90 seconds if clients cannot use the server`() async throws {
+    @Test func `are taken back after 45 seconds if clients cannot use the server`() async throws {
         try await TestNode.run { server in
             let url = "http://shop.test:7373"
             try await server.declare("http.urls", url)
@@ -64,7 +64,7 @@ extension TestNode {
             try await server.restartWhenAsked()
 
             for _ in 1...2 { server.node.clients.record(failingURL: (url, "host_refused")) }
-            try await server.advanceWithoutRestart(toEndOf: .seconds(90))
+            try await server.advanceWithoutRestart(toEndOf: .seconds(45))
             let launch = try await server.restartWhenAsked()
             #expect(launch.values == nil)
             try await server.waitForSettings("failed")

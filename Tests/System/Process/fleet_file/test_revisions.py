@@ -105,7 +105,7 @@ def test_a_revision_quotes_no_record_and_an_idle_run_stores_none(centre):
 
 def test_a_revision_may_be_larger_than_a_declaration(centre):
     servers = [os.urandom(24).hex() for _ in range(250)]
-    fleet(centre, "apply", file({"hull": {"servers": servers}}))
+    plan = fleet(centre, "apply", file({"hull": {"servers": servers}})).stdout.splitlines()
     (revision,) = history(centre)
-    assert revision["change_count"] == 250
-    assert revision["plan"][-1] == "and 50 more lines"
+    assert revision["change_count"] == len(plan) >= 250
+    assert revision["plan"] == [*plan[:200], f"and {len(plan) - 200} more lines"]
