@@ -39,7 +39,8 @@ extension KeyDirectory {
         try Sodium.start()
         let root = try root()
         let (enrol, secrets) = (try enrolKey(of: root), try secrets(of: root))
-        try SimilarNames.warn(of: orders, folder: self)
+        // The plan of a fleet file has shown these warnings.
+        if !provisions { try SimilarNames.warn(of: orders, folder: self) }
         let times = try ticketTimes(orders.count)
         let plain: [TicketFile] = try zip(orders, times).map { order, time in
             try order.issue(at: time, root: root, enrol: enrol, secrets: secrets)

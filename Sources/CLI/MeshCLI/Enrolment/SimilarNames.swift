@@ -40,8 +40,14 @@ struct SimilarNames {
 }
 
 extension SimilarNames {
-    /// Compares the names of new tickets with each other, and with those issued from `folder`.
     static func warn(of orders: [TicketOrder], folder: KeyDirectory?) throws {
+        for warning in try warnings(of: orders, folder: folder) {
+            Console.report("warning: \(warning)")
+        }
+    }
+
+    /// Compares the names of new tickets with each other, and with those issued from `folder`.
+    static func warnings(of orders: [TicketOrder], folder: KeyDirectory?) throws -> [String] {
         var names = SimilarNames()
         if let folder {
             let bodies: [[UInt8]: Ticket] = try TicketBodies(folder: folder).bySerial()
@@ -51,10 +57,6 @@ extension SimilarNames {
                     groups: bodies[ticket.serial]?.groups ?? [])
             }
         }
-        for order in orders {
-            for warning in names.add(site: order.site, node: order.node, groups: order.groups) {
-                Console.report("warning: \(warning)")
-            }
-        }
+        return orders.flatMap { names.add(site: $0.site, node: $0.node, groups: $0.groups) }
     }
 }

@@ -82,12 +82,15 @@ final class ManagedMesh {
             connection.url, connection.socket, connection.data, connection.context,
         ]
         let client: NodeClient
+        var mismatch: String?
         do {
             client = try connection.client()
             if case .unrelated(let reason) = RootComparison(root, try await client.minimalRoot()) {
+                mismatch = reason
                 throw Failure("\(reason); nothing was done")
             }
         } catch  where isNew && flags.allSatisfy({ $0 == nil }) {
+            if let mismatch { Console.report("! \(mismatch), so this plan is for a new mesh") }
             Console.notice(
                 "found no server of '\(root.name)', so this covers only tickets, seeds, groups and settings"
             )

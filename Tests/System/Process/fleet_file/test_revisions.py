@@ -109,3 +109,9 @@ def test_a_revision_may_be_larger_than_a_declaration(centre):
     (revision,) = history(centre)
     assert revision["change_count"] == len(plan) >= 250
     assert revision["plan"] == [*plan[:200], f"and {len(plan) - 200} more lines"]
+
+
+def test_the_plan_names_a_site_that_differs_only_in_case(centre):
+    fleet(centre, "apply", file({"hull": {"servers": ["a"]}}))
+    plan = fleet(centre, "diff", file({"Hull": {"servers": ["a"]}}), status=ExitCode.DEGRADED).stdout
+    assert "! the site 'Hull' differs from 'hull'" in plan

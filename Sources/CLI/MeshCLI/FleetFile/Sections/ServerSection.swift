@@ -95,7 +95,8 @@ struct ServerSection: FleetSection {
                 "! the file has no 'seeds', so a new site finds the centre only on its own LAN")
         }
         let addition = FleetStep(
-            .add, (staged + orders.map(\.server)).map { "server \($0)" }
+            .add, (staged + orders.map(\.server)).map { "server \($0)" },
+            cautions: try SimilarNames.warnings(of: orders, folder: mesh.keys)
         ) {
             for server in staged { try folder.file(of: server).commit() }
             guard !orders.isEmpty else { return }
