@@ -162,8 +162,10 @@ import Testing
         #expect(decisions(reports) == [[], [], [], [], [nil]])
     }
 
-    @Test func `only waits for an issue that ends soon`() {
-        #expect(decisions([("", []), ("", ["requests_slow"]), ("", [])]) == [[], [], [1]])
+    @Test func `begins the hold again after each issue that ends soon`() {
+        let slow: Set<String> = ["requests_slow"]
+        let issues: [Set<String>] = [[], slow, [], slow, [], []]
+        #expect(decisions(issues.map { ("", $0) }) == [[], [], [], [], [], [1]])
     }
 
     @Test func `opens a stage despite an earlier issue`() {

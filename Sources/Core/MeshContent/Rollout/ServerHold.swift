@@ -4,13 +4,13 @@ internal import MeshCore
 
 /// What a central server has seen of one server while its stage is being tested.
 struct ServerHold: Sendable {
-    /// A halt is final and a hold lasts hours, so an issue that ends sooner only delays the stage.
+    /// A halt is final and a hold lasts hours, so an issue that ends sooner only restarts it.
     private static let failureTime: Duration = .seconds(180)
 
     /// Nil until the server has reported. The issues in its first report count as old.
     private var issuesBefore: Set<String>?
     private var failingSince: Instant?
-    private(set) var verdict: StepVerdict = .pending
+    private var verdict: StepVerdict = .pending
     /// Whether it has succeeded after the hold time, so that a stage's servers need not all be
     /// online at once.
     private(set) var hasPassed: Bool = false
@@ -36,6 +36,9 @@ struct ServerHold: Sendable {
     mutating func endHoldTime() {
         if verdict == .succeeded { hasPassed = true }
     }
+
+    /// Whether the stage's hold time may run on.
+    var isHolding: Bool { verdict == .succeeded || verdict == .postponed }
 
     func hasFailed(at now: Instant) -> Bool {
         failingSince.map { now.since($0) >= Self.failureTime } ?? false

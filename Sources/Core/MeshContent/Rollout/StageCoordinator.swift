@@ -61,7 +61,7 @@ struct StageCoordinator: Sendable {
                 {
                     let halt = StageDecision(channel: channel, release: number, stage: nil)
                     if !decisions.contains(halt) { decisions.append(halt) }
-                } else if servers.values.allSatisfy({ $0.verdict != .pending }) {
+                } else if servers.values.allSatisfy(\.isHolding) {
                     // The time for which a stage was empty does not count as a test.
                     let earlier = healthySince[approval]
                     let since = earlier?.isEmpty == reports.isEmpty ? earlier?.time ?? now : now
