@@ -11,7 +11,7 @@ struct FleetApply: AsyncParsableCommand {
             first. After an interruption, run it again.
 
             What an earlier file declared and this one omits is removed. A script removes only \
-            settings, unless it gives --confirm the plan's ID from 'meshctl fleet diff'.
+            settings, unless it confirms --prune, or the plan's ID from 'meshctl fleet diff'.
 
             For a new mesh, run it once without a server to get the tickets, and again with \
             --context once the central server has joined.
