@@ -257,7 +257,7 @@ def test_mbed_tls_connects_to_a_new_mesh_whose_plan_shows_the_domains(chain):
     assert mbed_accepts(chain, "york.ica.se") and not mbed_accepts(chain, "leeds.ica.se")
 
 
-@pytest.mark.skipif(not (CONDA_PREFIX / "bin/deno").exists(), reason="needs micromamba")
+@pytest.mark.skipif(not CONDA_PREFIX.exists(), reason="needs micromamba")
 def test_rustls_connects_to_a_site_with_networks(chain):
     chain.apply(hosts=["york.acme.com"], networks=["10.2.0.0/16"])
     chain.box().start()
