@@ -148,7 +148,7 @@ targets += [
 let storage = Layer(folder: "Sources/Storage")
 targets += [
     storage.library("MeshIdentity", list(trust, basics)),
-    storage.compactLibrary("MeshSetup", list(records, ["MeshIdentity"])),
+    storage.compactLibrary("MeshSetup", list(records, ["MeshContent", "MeshIdentity"])),
     storage.library("MeshStore", list(rules, basics, ["MeshContent", "MeshIdentity"])),
     storage.library("MeshSQLite", list(store, basics, ["CStatx", "MeshIdentity"], sqlite)),
     storage.library("MeshPostgres", list(store, basics, ["CLibPQ", "MeshPQ"])),
@@ -176,7 +176,7 @@ targets += [
         list(
             store, protocols,
             ["MeshEngine", "MeshHealth", "MeshContent", "MeshQuery", "MeshBackup", "MeshBundle"],
-            ["MeshSQLite", "MeshIndex", "MeshContentStore", "MeshIdentity"],
+            ["MeshSQLite", "MeshIndex", "MeshContentStore", "MeshIdentity", "MeshSetup"],
             ["MeshAPI", "MeshRuntime", "MeshTransport", "MeshProcess"], basics, logging,
             nio("Core", "Posix"))),
     .target(name: "MeshAssets", path: "Sources/Server/MeshAssets", exclude: ["Console", "Shop"]),
@@ -288,7 +288,8 @@ targets += [
         "MeshServiceTests",
         list(
             fixtures, ["Mesh", "MeshAPI", "MeshHTTP", "MeshSQLite"],
-            ["MeshEngine", "MeshHealth", "MeshRuntime"], logging, nio("Core", "Posix"))),
+            ["MeshContent", "MeshEngine", "MeshHealth", "MeshRuntime"], logging,
+            nio("Core", "Posix"))),
     unit.tests(
         "MeshTransportTests",
         list(fixtures, ["MeshLink", "MeshTransport", "Mesh"], logging, nio("Core", "Posix"))),

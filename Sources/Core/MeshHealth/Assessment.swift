@@ -12,6 +12,9 @@ internal import MeshMembership
 /// assessed on demand, so a query about one site costs little even among thousands. A *neighbour*
 /// is a server of the same site.
 package struct Assessment: Sendable {
+    /// A new server has this long to be delivered and switched on.
+    private static let joinTime: Duration = .seconds(7 * 86_400)
+
     package let facts: HealthFacts
     let localRules: LocalRules
     private let peerRules: PeerRules
@@ -63,12 +66,25 @@ package struct Assessment: Sendable {
         where !server.isMember && facts.openIncidentsBySite[server.status.site] != nil {
             members[server.status.site] = members[server.status.site] ?? []
         }
+        for issue in notJoinedIssues(at: nil) {
+            let site = String(issue.subject.prefix { $0 != "/" })
+            members[site] = members[site] ?? []
+            extraIssues.append(issue)
+        }
         let bySite = Dictionary(grouping: extraIssues) { String($0.subject.prefix { $0 != "/" }) }
             .merging(siteWideIssues) { $0 + $1 }
         let sites = members.map { SiteHealth($0.key, $0.value, extraIssues: bySite[$0.key] ?? []) }
         return SiteHealth.Verdict.allCases.flatMap { verdict in
             sites.filter { $0.verdict == verdict }.sorted { $0.site < $1.site }
         }
+    }
+
+    /// Names the declared servers that are overdue, at one site or at all.
+    package func notJoinedIssues(at site: String?) -> [HealthIssue] {
+        let prefix: String = site.map { $0 + "/" } ?? ""
+        return facts.absentServers.filter { $0.key.hasPrefix(prefix) && $0.value >= Self.joinTime }
+            .sorted { $0.key < $1.key }
+            .map { HealthIssue(.notJoined, $0.key, with: [.seconds: .seconds($0.value)]) }
     }
 
     /// Connector issues by site. A connector belongs to a site rather than to one server.

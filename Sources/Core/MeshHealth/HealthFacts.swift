@@ -127,6 +127,8 @@ package struct HealthFacts: Sendable {
     package var forkedServers: [String] = []
     /// The policies and fleet settings that have conflicting changes.
     package var contestedSubjects: [String] = []
+    /// How long ago each server that has never joined was declared, by `SITE/NAME`.
+    package var absentServers: [String: Duration] = [:]
 
     package init(thisServer: ServerFacts) { self.thisServer = thisServer }
 

@@ -23,6 +23,7 @@ extension HealthIssue {
         case notReady = "not_ready"
         case issuesOmitted = "issues_omitted"
         case siteVacant = "site_vacant"
+        case notJoined = "not_joined"
         case stockStranded = "stock_stranded"
         case incident = "incident"
         case urlFailing = "url_failing"
@@ -102,7 +103,7 @@ extension HealthIssue.Code {
     var kind: Kind {
         switch self {
         case .unsent, .behind, .centreUnreachable, .noPeers, .contentBehind: .stall
-        case .lineDown: .warning
+        case .lineDown, .notJoined: .warning
         case .away, .siteVacant, .locked: .outage
         case .suspect, .silent, .syncPending, .lagUnknown, .notObserved: .uncertainty
         default: .fault

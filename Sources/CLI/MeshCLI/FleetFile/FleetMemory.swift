@@ -16,11 +16,8 @@ struct FleetMemory {
     private var unfinished: [String: Set<String>] = [:]
 
     init(_ state: FleetState = FleetState()) {
-        let heads: [FleetChange] = state.changes.map(\.value)
-            .filter { $0.declaration?.topic == RevisionEntry.topic }
-            .sorted { ($0.created, $0.id) < ($1.created, $1.id) }
-        for head in heads {
-            if let entry = RevisionEntry.read(head.declaration?.values ?? [:], in: state) {
+        for entry in RevisionEntry.all(in: state) {
+            if let entry {
                 insert(entry)
             } else {
                 unreadableCount += 1

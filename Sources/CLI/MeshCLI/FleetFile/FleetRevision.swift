@@ -5,6 +5,7 @@ import MeshAPI
 import MeshContent
 import MeshCore
 import MeshCrypto
+import MeshSetup
 import MeshTrust
 
 /// One run of `fleet apply` that changed the mesh, or what the fleet file owns in it.
@@ -34,10 +35,9 @@ struct FleetRevision: Codable {
 /// All entries share one register, so a server refuses one whose signer missed another. The
 /// compressed JSON of a large entry continues in registers of its own.
 struct RevisionEntry: Codable {
-    static let topic: String = "applied"
+    static let topic: String = RevisionPayload.topic
     static let register: FleetChange.Setting = part(topic, [:])
     private static let partLength: Int = 3800
-    private static let byteCountMax: Int = 64 << 20
 
     let revision: FleetRevision
     /// At the start, what the file newly declares. At the end, what it no longer owns.
@@ -46,7 +46,7 @@ struct RevisionEntry: Codable {
     /// Returns the declarations in the order in which they must be sent.
     func settings() throws -> [FleetChange.Setting] {
         let json: [UInt8] = Array(try MeshJSON.encode(self))
-        guard json.count <= Self.byteCountMax,
+        guard json.count <= RevisionPayload.byteCountMax,
             let packed = DeltaCodec.patch(from: [], to: json, limit: json.count + 1024)
         else { throw Failure("the revision is too large to record") }
         let text: [UInt8] = Array(Data(packed).base64EncodedString().utf8)
@@ -61,21 +61,11 @@ struct RevisionEntry: Codable {
         return rest + [Self.part(Self.topic, head)]
     }
 
-    /// Returns nil if a part is missing or malformed.
-    static func read(_ head: [String: String], in state: FleetState) -> RevisionEntry? {
-        guard let id = head["id"], var text = head["data"], let size = Int(head["size"] ?? ""),
-            (1...byteCountMax).contains(size)
-        else { return nil }
-        for index in 1... {
-            guard let piece = state.declared("\(topic)-\(id)-\(index)", for: .fleet)["data"] else {
-                break
-            }
-            text += piece
+    /// Returns the entries, oldest first; nil for one that is unreadable.
+    static func all(in state: FleetState) -> [RevisionEntry?] {
+        RevisionPayload.all(in: state).map { json in
+            json.flatMap { try? MeshJSON.decode(RevisionEntry.self, from: Data($0)) }
         }
-        guard let packed = Data(base64Encoded: text),
-            let json = DeltaCodec.apply(Array(packed), to: [], byteCount: size)
-        else { return nil }
-        return try? MeshJSON.decode(RevisionEntry.self, from: Data(json))
     }
 
     private static func part(_ topic: String, _ values: [String: String]) -> FleetChange.Setting {

@@ -101,7 +101,8 @@ public struct FleetService: Sendable {
         let peers = zip(servers, healthOfServers).map {
             PeerView($0, $1, in: health.fleet.engineState, isThisServer: $0.facts.id == localID)
         }
-        let issues = assessment.issues(including: healthOfServers).views
+        let absent: [HealthIssue] = assessment.notJoinedIssues(at: site)
+        let issues = (assessment.issues(including: healthOfServers) + absent).views
         var view = PeersView(
             node: store.fleetConfig.certificate.ticket.node, peers: peers,
             trouble: issues.map(\.line))

@@ -100,6 +100,9 @@ struct HealthSnapshot: Sendable {
         facts.localStateFailure = sources.localStateFailure.map { "\($0)" }
         facts.standbys = stored.standbys.map { ($0.running, $0.expected) }
         facts.contestedSubjects = stored.conflicts.subjects
+        facts.absentServers = stored.servers.absent.mapValues {
+            Duration.milliseconds(nowMs - min(nowMs, $0))
+        }
         facts.backup = stored.backup
         facts.openIncidentsBySite = stored.incidents.issues
         facts.connectors = stored.connectors.facts(at: store)

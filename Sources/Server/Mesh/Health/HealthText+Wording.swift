@@ -27,6 +27,7 @@ extension HealthText {
         case .notReady: ("\(subject) has not been ready for clients\(span(" for "))\(reason)", "run: meshctl ask \(subject) status")
         case .issuesOmitted: ("the report of \(subject) lacks room for \(counted("issue") ?? "issues")", "run: meshctl ask \(subject) status")
         case .siteVacant: ("\(subject) was revoked, so its site has no server", "join a new server there; otherwise this notice ends after 30 days")
+        case .notJoined: ("\(subject) has never joined\(span(", although it has been in the fleet file for "))", "start it with its ticket and check its WAN link, or remove it from the fleet file and run 'meshctl fleet apply'")
         case .stockStranded: ("\(subject) cannot sell some stock with a floor: its holder is unreachable, failing or catching up", "run: meshctl rights status \(siteOption)")
         case .incident: ("\(subject) has \(counted("open incident") ?? "an incident")\(text(.cause, ": "))", "run: meshctl incidents")
         case .urlFailing: ("clients cannot use \(subject)\(text(.address, " at ")): \(urlFault.cause)", "\(urlFault.advice)")
@@ -96,8 +97,8 @@ extension HealthText {
         case .notObserved: ("\(subject) belongs to another site, whose health is not known here", "at the centre, run: meshctl why \(subject)")
         case .dialFailed: ("\(counted("attempt") ?? "attempts") to connect to\(text(.address, " ")) failed\(reason)", "\(dialAdvice)")
         case .notDialled: ("\(subject) has not been dialled yet", "in a few seconds, run: meshctl why \(subject)")
-        case .noGrant where issue.text(.servers) != nil: ("the certificate of\(text(.servers, " ")) does not grant \(subject)", "use another server, or add the site to the group (run: meshctl group add)")
-        case .noGrant: ("the certificate of \(subject) grants none of the records on this server", "use another server, or add the site to the group (run: meshctl group add)")
+        case .noGrant where issue.text(.servers) != nil: ("the certificate of\(text(.servers, " ")) does not grant \(subject)", "use another server, or add the site to the group in the fleet file, or without one run: meshctl group add")
+        case .noGrant: ("the certificate of \(subject) grants none of the records on this server", "use another server, or add the site to the group in the fleet file, or without one run: meshctl group add")
         case .noReplica: ("no linked server replicates \(subject)", "run: meshctl discovery")
         case .policyUnknown: ("the namespace of \(subject) is not defined on this server", "at the centre, run: meshctl namespace list")
         }

@@ -16,6 +16,7 @@ struct StoredFacts: Sendable {
     var backup: BackupStatus?
     private(set) var incidents: IncidentScan = IncidentScan()
     private(set) var conflicts: ChangeConflicts = ChangeConflicts()
+    private(set) var servers: AbsentServerScan = AbsentServerScan()
     var connectors = ConnectorScan()
     var strandedRights: StrandedRightsScan = StrandedRightsScan()
     /// Nil unless the store is in a database server.
@@ -32,6 +33,9 @@ struct StoredFacts: Sendable {
         strandedRights = last.strandedRights
         conflicts = last.conflicts
         conflicts.update(from: store)
+        servers = last.servers
+        servers.update(
+            store.fleetConfig.state, joined: certificates, at: store.identity.certificate.ticket)
         incidents = last.incidents
         store.attempt("read the incidents") { try incidents.step(in: store) }
         // Report forks (conflicting commits of one author) until an operator acknowledges them.

@@ -22,6 +22,7 @@ export const WORDS = {
   not_ready: ["bad", "% is not ready for use", "Keep the other servers on. If this stays, call support."],
   issues_omitted: ["warn", "% has more problems"],
   site_vacant: ["bad", "The site has no server since % was removed", "Set up a new server there."],
+  not_joined: ["warn", "% has not been set up", "Connect it and switch it on, or tell support."],
   stock_stranded: ["warn", "% cannot sell part of the stock", "Switch the missing server on, or release its stock."],
   incident: ["bad", "Data of % may be damaged", "Ask support to review the incident."],
   url_failing: ["bad", "Tills cannot connect to %"],
