@@ -44,11 +44,14 @@ package struct RequestWatch: Sendable {
         for host in hosts.prefix(RequestCounts.entriesMax) { hostLastSeen[host] = now }
     }
 
-    /// Whether a former client has been turned away in the last half minute.
-    package func isRefusingKnownHost(at now: Instant) -> Bool {
+    /// Whether a former client has been turned away, and has not got through since. A revoked token
+    /// does not count.
+    package var isRefusingKnownHost: Bool {
         recentFailures.contains { kind, samples in
-            let recent: [Sample] = samples.filter { now.since($0.time) < .seconds(30) }
-            return kind.traffic.token == nil && lockouts(in: recent) > 0
+            guard kind.traffic.token == nil, kind.cause != "token_revoked" else { return false }
+            return samples.contains { sample in
+                sample.failures.hosts.contains { (hostLastSeen[$0] ?? sample.time) < sample.time }
+            }
         }
     }
 

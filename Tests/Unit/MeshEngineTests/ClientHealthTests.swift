@@ -124,9 +124,19 @@ private struct ClientHarness {
         harness.facts.requests.remember(earlier.facts.requests.knownHosts, at: harness.now)
         #expect(harness.run(43_200) == [])
         #expect(harness.run(60, [.unauthenticated(2, cause)]) == [])
-        #expect(!harness.facts.requests.isRefusingKnownHost(at: harness.now))
+        #expect(!harness.facts.requests.isRefusingKnownHost)
         #expect(harness.run(30, [.unauthenticated(1, cause)]) == [.requestsRefused])
         #expect(harness.run(5, [Traffic(host: "10.0.1.1", served: 1)]) == [])
+    }
+
+    @Test(arguments: ["tls_not_offered", "token_revoked"])
+    func `one refusal of a former client counts until it gets through`(cause: String) {
+        var harness = ClientHarness()
+        harness.facts.requests.remember(["10.0.1.1"], at: harness.now)
+        #expect(harness.run(5, [.unauthenticated(1, cause)]) == [] && harness.run(85) == [])
+        #expect(harness.facts.requests.isRefusingKnownHost == (cause != "token_revoked"))
+        #expect(harness.run(5, [Traffic(host: "10.0.1.1", served: 1)]) == [])
+        #expect(!harness.facts.requests.isRefusingKnownHost)
     }
 
     @Test func `a report keeps the cause of an issue`() {

@@ -107,6 +107,7 @@ import Testing
     @Test(arguments: [true, false])
     func `are undone for an issue of clients only if that is new`(isNew: Bool) {
         var server = Server(["http.plaintext": "true"])
+        server.facts.hasClients = true
         if !isNew { server.facts.issues = ["requests_refused"] }
         server.run(seconds: 3)
         server.facts.isRefusingClient = true
@@ -116,6 +117,30 @@ import Testing
         server.run(seconds: 70)
         #expect(server.state == (isNew ? .failed : .applied))
         #expect(server.rollout.running.isEmpty == isNew)
+    }
+
+    @Test(arguments: ["http.plaintext", "http.legacy", "content.open", "mesh.metered"])
+    func `are watched for 45 seconds if they could affect clients`(name: String) {
+        var server = Server([name: "true"])
+        server.facts.hasClients = true
+        server.run(seconds: 40)
+        #expect(server.state == (name == "mesh.metered" ? .applied : .trying))
+        server.run(seconds: 10)
+        #expect(server.state == .applied)
+    }
+
+    @Test func `that lock out a quiet till are undone, and the neighbour does not follow`() {
+        var first = Server(["http.plaintext": "true"])
+        first.facts.hasClients = true
+        var second: Server = first
+        first.run(seconds: 30)
+        first.facts.isRefusingClient = true
+        first.run(seconds: 70)
+        #expect(first.rollout.running.isEmpty)
+        #expect(first.rollout.problem == "it refused a former client")
+        second.facts.neighbours = ["york/a": first.rollout.receipt]
+        second.run(seconds: 20)
+        #expect(second.state == .held && second.restarts == 0)
     }
 
     @Test func `that lock clients out are tried once, and others ever more seldom`() {

@@ -153,7 +153,8 @@ struct SettingsAgent: Sendable {
         let issues: [HealthIssue] = clients.issues(of: own.ticket.fullName, at: snapshot.at)
             .filter { StepVerdict.canBring(cause: $0.text(.cause)) }
         facts.issues = Set(issues.map(\.code.rawValue))
-        facts.isRefusingClient = clients.requests.isRefusingKnownHost(at: sources.clock.now)
+        facts.isRefusingClient = clients.requests.isRefusingKnownHost
+        facts.hasClients = !clients.requests.knownHosts.isEmpty
         let conditions: [SettingsTrial.Condition: Bool] = [
             .listening: true,
             .ready: await readiness.unreadyReason() == nil,

@@ -55,7 +55,9 @@ package struct SettingsRollout: Sendable {
         package var met: Set<SettingsTrial.Condition> = []
         /// The codes of the server's health issues that concern clients.
         package var issues: Set<String> = []
-        /// Whether a former client has just been refused, which may yet become an issue.
+        /// Whether any host has presented a token lately.
+        package var hasClients: Bool = false
+        /// Whether a former client is locked out. A quiet one takes long to become an issue.
         package var isRefusingClient: Bool = false
         package var isCentral: Bool = false
         /// Whether the mesh has a server that could meet the condition `wan`.

@@ -51,6 +51,9 @@ package struct SettingsTrial: Codable, Equatable, Sendable {
     package private(set) var required: Set<Condition>
     /// Nil if no issue counts as new. An earlier version may have begun the trial.
     private var issuesBefore: Set<String>?
+    /// Whether the server has clients that the changed settings could lock out.
+    private var concernsClients: Bool?
+    private var wasRefusingClient: Bool?
 
     init(requiring required: Set<Condition>) { self.required = required }
 
@@ -61,6 +64,9 @@ package struct SettingsTrial: Codable, Equatable, Sendable {
             names.contains { prefixes.contains(where: $0.hasPrefix) }
         }
         issuesBefore = facts.issues
+        concernsClients =
+            facts.hasClients && changes("http.", "site.", "content.listen", "content.open")
+        wasRefusingClient = facts.isRefusingClient || facts.issues.contains("requests_refused")
         required = facts.met.intersection([.ready]).union([.listening])
         if changes("http.listen", "http.urls", "http.hosts", "http.plaintext", "site.") {
             required.insert(.urls)
@@ -80,8 +86,15 @@ package struct SettingsTrial: Codable, Equatable, Sendable {
             before: issuesBefore ?? StepVerdict.clientIssues)
         switch step {
         case .succeeded:
-            let isInDoubt: Bool = facts.isRefusingClient && required.contains(.urls)
-            return uptime < (isInDoubt ? Self.timeout : Self.durationMin) ? .open : .passed
+            guard concernsClients == true else {
+                return uptime < Self.durationMin ? .open : .passed
+            }
+            guard facts.isRefusingClient else {
+                return uptime < StepVerdict.observationTime ? .open : .passed
+            }
+            if uptime < Self.timeout { return .open }
+            let failure = SettingsFailure("it refused a former client", attemptsMax: 2)
+            return wasRefusingClient == true ? .passed : .failed(failure)
         case .failed(let issue):
             if uptime < StepVerdict.observationTime { return .open }
             let failure = SettingsFailure("it had the new issue \(issue)", attemptsMax: 2)
