@@ -21,10 +21,13 @@ package struct UpgradeOffer: Codable, Sendable {
     /// Whether the reported release may be installed, once the server has its site's turn.
     package let isDue: Bool
     package let rootVersion: UInt32
+    /// Whether the rollout of the reported release was halted. Version 0.4.0 omits this.
+    package let isHalted: Bool?
 
-    package init(release: String?, isDue: Bool, rootVersion: UInt32) {
+    package init(release: String?, isDue: Bool, rootVersion: UInt32, isHalted: Bool?) {
         self.release = release
         self.isDue = isDue
         self.rootVersion = rootVersion
+        self.isHalted = isHalted
     }
 }

@@ -28,6 +28,22 @@ import Testing
         try Installation.verify(signed.encoded, root: root ?? channel.mesh.root, after: after())
     }
 
+    @Test(arguments: [true, false])
+    func `keeps an issue new for the same version, or after a halt`(wasHalted: Bool) {
+        let issues: Set<String> = ["url_failing"]
+        let remark: String = "new since the upgrade: url_failing"
+        var again = Installation(release(6), after: after(.healthy), wasHalted: wasHalted)
+        again.skip()
+        #expect(again.remark(on: issues) == remark && again.remark(on: ["disk_low"]).isEmpty)
+
+        var correction: Release = release(8)
+        correction.message = "corrected"
+        var next = Installation(correction, after: again, wasHalted: wasHalted)
+        next.begin(replacing: again.version, reachesCentre: true, issues: issues)
+        #expect(next.issuesBefore == issues)
+        #expect(next.remark(on: issues) == (wasHalted ? remark : ""))
+    }
+
     @Test func `accepts only the channel's own keys`() throws {
         #expect(try verify(channel.sign(release(6))) == release(6))
         #expect(throws: Installation.Refusal.invalid(.belowThreshold(1, of: 2))) {

@@ -143,9 +143,10 @@ import Testing
         return reports.map { reason, issues in
             now = now.advanced(by: .seconds(100))
             shop.issues = issues
+            let isInstalled: Bool = reason.isEmpty || reason.hasPrefix(UpgradeGate.newIssuesPrefix)
             let status = ChannelProgress(
                 channel: name, active: number, target: number,
-                phase: reason.isEmpty ? .active : .ready, storedBytes: 1, totalBytes: 1,
+                phase: isInstalled ? .active : .ready, storedBytes: 1, totalBytes: 1,
                 reason: reason)
             return coordinator.decide(
                 [(release, 1)], halts: [], fleet: [shop], statuses: [neighbour: [status]],
@@ -166,6 +167,21 @@ import Testing
         let slow: Set<String> = ["requests_slow"]
         let issues: [Set<String>] = [[], slow, [], slow, [], []]
         #expect(decisions(issues.map { ("", $0) }) == [[], [], [], [], [], [1]])
+    }
+
+    @Test func `halts for an issue that only the installer knows to be new`() {
+        var checkIn = UpgradeGate.CheckIn()
+        checkIn.release = number
+        checkIn.phase = .installed
+        checkIn.reason = "new since the upgrade: url_failing"
+        step(.installer(checkIn))
+        #expect(progress?.phase == .active && progress?.reason == checkIn.reason)
+        let report: (reason: String, issues: Set<String>?) = (checkIn.reason, ["url_failing"])
+        #expect(decisions([report, report, report]) == [[], [], [nil]])
+    }
+
+    @Test func `opens a stage although stock is stranded`() {
+        #expect(decisions([("", []), ("", ["stock_stranded"])]) == [[], [1]])
     }
 
     @Test func `opens a stage despite an earlier issue`() {

@@ -126,7 +126,8 @@ struct ContentStatus: AsyncParsableCommand {
         let percent: Double = min(fraction, 1) * 100
         let remaining: Double? = isOwn ? channel.expectedSeconds : nil
         return [
-            channel.channel, server.site, node, active, server.newestTarget, server.stateText,
+            channel.channel, server.site, node, active, server.newestTarget,
+            ProgressWord.of(server.stateText),
             server.isReportOutdated ? "-" : "\(percent.fixed(places: 0))%", rate,
             Console.age(remaining), Console.age(server.toldSeconds),
             waitingFor(server, target: schedule[server.target]),
@@ -173,7 +174,7 @@ struct ContentStatus: AsyncParsableCommand {
         }
         if release.isHalted {
             return [
-                "! \(name) is halted because a probe failed in an early stage; publish a corrected release"
+                "! \(name) is halted because a probe failed or clients had a new issue in an early stage; publish a corrected release, or go back with 'meshctl content rollback'"
             ]
         }
         var notes =

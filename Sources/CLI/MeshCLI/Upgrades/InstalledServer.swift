@@ -22,9 +22,12 @@ struct InstalledServer {
 
     @discardableResult
     func report(_ installation: Installation?) async throws -> UpgradeOffer {
-        try await checkIn(
-            installation?.reportedPhase ?? .received, of: installation?.release,
-            reason: installation?.reason)
+        var reason: String? = installation?.reason
+        if let installation, installation.phase == .installed {
+            reason = installation.remark(on: try await issues())
+        }
+        return try await checkIn(
+            installation?.reportedPhase ?? .received, of: installation?.release, reason: reason)
     }
 
     /// Without a phase, the server keeps the previous report.

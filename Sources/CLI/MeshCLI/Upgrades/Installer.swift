@@ -23,9 +23,9 @@ struct Installer {
         }
         try InstallerDirectory.tidy(for: last?.phase)
         let release: Release? = try await offeredRelease(after: last)
-        try await server.report(last)
+        let wasHalted: Bool = try await server.report(last).isHalted == true
         guard let release else { return }
-        var installation = Installation(release, after: last)
+        var installation = Installation(release, after: last, wasHalted: wasHalted)
         if let last, last.release == installation.release { installation = last }
         if installation.isFinished { return }
         do {

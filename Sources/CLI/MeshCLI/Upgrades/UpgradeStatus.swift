@@ -124,7 +124,8 @@ struct UpgradeStatus: AsyncParsableCommand {
                 output.table(
                     ["SERVER"] + Self.atTerminal("RUNNING") + ["TARGET", "STATE", "DETAIL"],
                     rollout.servers.map { (server: Server) -> [String] in
-                        let rest: [String] = [version, server.state.rawValue, server.detail ?? "-"]
+                        let state: String = ProgressWord.of(server.state.rawValue)
+                        let rest: [String] = [version, state, server.detail ?? "-"]
                         return [server.name] + Self.atTerminal(server.running) + rest
                     })
                 for note in Self.notes(view) { Console.report(note) }
@@ -142,7 +143,9 @@ struct UpgradeStatus: AsyncParsableCommand {
             return ["the rollout is paused; publish a package to resume it or to go back"]
         }
         return latest.isHalted
-            ? ["the rollout is halted; publish a corrected package, or the previous one"]
+            ? [
+                "the rollout is halted; to go back, run 'meshctl upgrade publish' with the previous package, or else publish a corrected one"
+            ]
             : ContentStatus.notes(on: latest, of: UpgradeGate.channel, schedule)
     }
 }

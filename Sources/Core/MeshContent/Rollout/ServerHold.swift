@@ -4,10 +4,11 @@ internal import MeshCore
 
 /// What a central server has seen of one server while its stage is being tested.
 struct ServerHold: Sendable {
-    /// A halt is final and a hold lasts hours, so an issue that ends sooner only restarts it.
+    /// A halt is final, so an issue that ends sooner only begins the hold time again.
     private static let failureTime: Duration = .seconds(180)
 
-    /// Nil until the server has reported. The issues in its first report count as old.
+    /// Nil until the server has reported. The issues in its first report count as old, unless its
+    /// installer knows better.
     private var issuesBefore: Set<String>?
     private var failingSince: Instant?
     private var verdict: StepVerdict = .pending
@@ -26,6 +27,7 @@ struct ServerHold: Sendable {
         if let issues, issuesBefore == nil || !hasBegun {
             issuesBefore = issues.union(issuesBefore ?? [])
         }
+        if isRunning { issuesBefore?.subtract(UpgradeGate.newIssues(in: status)) }
         verdict = StepVerdict(
             isRunning: isRunning, isReporting: issues != nil, issues: issues ?? [],
             before: issuesBefore ?? [])

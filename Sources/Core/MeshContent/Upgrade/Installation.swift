@@ -56,6 +56,8 @@ package struct Installation: Codable, Equatable, Sendable {
     private var blockedAt: Double = 0
     /// The codes of the server's health issues when the installation began.
     package private(set) var issuesBefore: Set<String>?
+    /// The same, without those that arose under a halted release or under this very version.
+    private var baseline: Set<String>?
     /// How often the new version has lost the centre.
     private var outages: Int?
     /// Whether the previous version is restored only until the centre is back.
@@ -63,10 +65,12 @@ package struct Installation: Codable, Equatable, Sendable {
     /// The versions of the lower-numbered releases that this installer has verified.
     private var earlierVersions: [String]?
 
-    package init(_ release: Release, after last: Installation? = nil) {
+    /// - Parameter wasHalted: whether the rollout of `last` was halted.
+    package init(_ release: Release, after last: Installation? = nil, wasHalted: Bool = false) {
         self.release = release.number.description
         version = release.message
         guard let last else { return }
+        if wasHalted || last.version == version { baseline = last.baseline }
         let others: [String] = (last.earlierVersions ?? []).filter { $0 != last.version }
         earlierVersions = Array((others + [last.version]).suffix(Self.earlierVersionsMax))
     }
@@ -109,6 +113,14 @@ package struct Installation: Codable, Equatable, Sendable {
         earlierVersions?.contains(installed) == true
     }
 
+    /// The reason to report once the release is installed. It tells the stage's hold which of the
+    /// server's issues are new, which a central server may not have seen for itself.
+    package func remark(on issues: Set<String>) -> String {
+        let new: Set<String> = issues.intersection(StepVerdict.clientIssues)
+            .subtracting(baseline ?? issues)
+        return new.isEmpty ? "" : UpgradeGate.newIssuesPrefix + new.sorted().joined(separator: " ")
+    }
+
     /// Records that the host already has exactly this version.
     package mutating func skip() { enter(.installed) }
 
@@ -127,6 +139,7 @@ package struct Installation: Codable, Equatable, Sendable {
         reachedCentre = reachesCentre || isPostponed == true
         isPostponed = nil
         issuesBefore = issues
+        baseline = issues.intersection(baseline ?? issues)
         attempts = 1
     }
 

@@ -37,9 +37,10 @@ package struct UpgradeGate: Sendable {
     /// The message of a release that pauses the rollout, by superseding it and reaching no server.
     /// No package has this version, so no installer can be made to install that release.
     package static let pause: String = "paused"
-    /// Other servers recognise these two reasons, so they are part of the protocol.
+    /// Other servers recognise these three reasons, so they are part of the protocol.
     private static let installing: String = "installing"
     private static let starting: String = "starting"
+    static let newIssuesPrefix: String = "new since the upgrade: "
     private static let firstCheckInLimit: Duration = .seconds(300)
     /// The installer is silent while apt downloads dependencies.
     private static let silenceLimit: Duration = .seconds(1800)
@@ -74,7 +75,13 @@ package struct UpgradeGate: Sendable {
         [installing, starting].contains(status?.reason)
     }
 
-    /// Returns nil if the release is installed, or if a later one has taken its place.
+    /// The codes in an `Installation.remark(on:)`.
+    static func newIssues(in status: ChannelProgress?) -> [String] {
+        guard let reason = status?.reason, reason.hasPrefix(newIssuesPrefix) else { return [] }
+        return reason.dropFirst(newIssuesPrefix.count).split(separator: " ").map(String.init)
+    }
+
+    /// Returns nil if the release is installed without a remark, or a later one has replaced it.
     func verdict(on release: Release, in catalog: ReleaseCatalog, at time: RolloutTime) -> Verdict?
     {
         let phase: Installation.Phase? = last?.release == release.number ? last?.phase : nil
@@ -89,6 +96,9 @@ package struct UpgradeGate: Sendable {
         }
         if last?.phase.changesHost == true { return .waiting(Self.installing) }
         if last == nil, !isSilent { return .waiting(Self.starting) }
+        if let last, phase == .installed, !last.reason.isEmpty, !isSuperseded, !isSilent {
+            return Verdict(phase: .active, reason: last.reason)
+        }
         if phase == .installed || isSuperseded { return nil }
         guard let last, !isSilent else {
             if version == release.message { return nil }

@@ -40,9 +40,11 @@ package struct UpgradeService: Sendable {
             checkIn.hasStandby = standbys.map { $0.running > 0 || $0.expected > 0 } ?? false
             if report.phase != nil { worker.submit(.installer(checkIn)) }
             let channel: ChannelRollout? = worker.rollout.channels[UpgradeGate.channel]
+            let reported: Release? = checkIn.release.flatMap { channel?.catalog[$0]?.release }
             return UpgradeOffer(
                 release: channel?.active?.description, isDue: channel?.isUpgradeDue ?? false,
-                rootVersion: store.identity.root.version)
+                rootVersion: store.identity.root.version,
+                isHalted: reported.flatMap { channel?.catalog.isHalted($0) })
         }
     }
 }
