@@ -30,6 +30,8 @@ import Testing
         ("statements: {s: SELECT key FROM manu}", "no such table"),
         ("statements: {s: 'SELECT key FROM menu WHERE cents < ?'}", "number of params"),
         ("settings: {content.rate: 1.000}", "read as 1"),
+        ("seeds: ['10.2.0.011:7374']", "read as 10.2.0.9"),
+        ("settings: {mesh.seeds: ['127.1:7374']}", "read as 127.0.0.1"),
     ])
     func `doubts what cannot take effect`(entry: String, reason: String) throws {
         let doubts: [FleetFileError] = try Self.doubts(entry)
@@ -52,6 +54,7 @@ import Testing
     @Test(arguments: [
         "statements: {s: {sql: 'SELECT key FROM menu WHERE cents < ?', parameters: [most]}}",
         "seeds: ['my_centre:1', 'centre.example.:1', '[fe80::1%eth0]:1', '10.2.0.11:1']",
+        "seeds: ['centre.1:1', 'my_centre.1.:1']",
         "tokens: {t: {sites: ['*'], allow: [menu, '*:w', _sql]}}",
     ])
     func `accepts what works`(entry: String) throws {
@@ -71,6 +74,30 @@ import Testing
         let file = try FleetFile(text: Self.base + "statements: {s: SELEKT 1}")
         let review = FleetReview(file: file, statements: ["s": "SELEKT 1"])
         #expect(try review.doubts().map(\.line) == [5])
+    }
+
+    @Test func `only doubts a host name that ends in a number`() throws {
+        let file = try FleetFile(text: "sites: {york: {servers: [a], hosts: [store.101]}}")
+        #expect(try FleetReview(file: file).doubts().count == 1)
+        #expect(try AuthorityPlan(for: file).assumed.isEmpty)
+        #expect(throws: FleetFileError.self) {
+            try FleetFile(text: "sites: {york: {servers: [a], hosts: [10.2.0.011]}}")
+        }
+    }
+
+    @Test(arguments: [
+        ("groups: {g: {}}\nsettings: {site.address: 10.1.2.50}", "", 1),
+        ("groups: {g: {settings: {site.address: 10.1.2.50}}}", ", groups: [g]", 1),
+        ("groups: {g: {settings: {site.address: 10.1.2.50}}}", "", 0),
+        (
+            "groups: {g: {}}\nsettings: {site.address: 10.1.2.50}",
+            ", settings: {site.address: 10.1.3.50}", 0
+        ),
+    ])
+    func `doubts one address for several sites`(top: String, second: String, count: Int) throws {
+        let sites: String = "sites: {a: {servers: [a], groups: [g]}, b: {servers: [a]\(second)}}"
+        let file = try FleetFile(text: "\(top)\n\(sites)")
+        #expect(try FleetReview(file: file).doubts().count == count)
     }
 
     @Test func `counts the bytes of aliases`() throws {

@@ -19,6 +19,7 @@ extension FleetFile {
             ])
         level = try Level(members, line: root.line)
         seeds = try members["seeds"].map(Self.seeds) ?? []
+        level.doubts += members["seeds"]?.doubts(aboutSeeds: seeds) ?? []
         domains =
             try members["domains"]?.list(of: "a domain such as acme.com", where: NameSet.isDomain)
             ?? []
@@ -98,6 +99,15 @@ extension FleetFile {
     }
 }
 
+extension FleetNode {
+    fileprivate func doubts(aboutSeeds seeds: [Address]) -> [FleetFileError] {
+        seeds.compactMap { seed in
+            guard let read = seed.legacyIPv4, read != seed.bareHost else { return nil }
+            return error("'\(seed.host)' is read as \(read)")
+        }
+    }
+}
+
 extension FleetFile.Site {
     private static let namesMax: Int = 32
 
@@ -114,8 +124,11 @@ extension FleetFile.Site {
             try members["groups"]?.list(of: "listed under 'groups'", where: known.contains) ?? []
         hosts =
             try members["hosts"]?.list(of: "a host name or an IP address") {
-                SubjectAltName($0) != nil
+                SubjectAltName($0) != nil || SubjectAltName.endsInNumber($0)
             } ?? []
+        for host in hosts where SubjectAltName.endsInNumber(host) {
+            level.doubts.append(node.error("new certificates omit '\(host)': it ends in a number"))
+        }
         networks =
             try members["networks"]?.list(of: "a network such as 10.2.0.0/16") {
                 IPNetwork($0) != nil
@@ -175,7 +188,8 @@ extension FleetFile.Level {
             }
             if name == "mesh.seeds" {
                 let seeds: [String] = settings[name]?.split(separator: ",").map(String.init) ?? []
-                _ = try node.locating { try seeds.map(Address.init(seed:)) }
+                let addresses: [Address] = try node.locating { try seeds.map(Address.init(seed:)) }
+                doubts += node.doubts(aboutSeeds: addresses)
             }
             if RemoteSettings.formats[name]?.kind == .number, text.hasSuffix(".000") {
                 doubts.append(node.error("'\(text)' is read as \(text.dropLast(4))"))

@@ -30,8 +30,11 @@ struct FleetReview {
         }
         for (name, group) in file.groups.sortedByKey
         where !group.settings.isEmpty || !group.upgrades.isEmpty {
-            try note("groups.\(name)", line: group.line) { doubts(aboutGroup: name) }
+            try note("groups.\(name)", line: group.line) {
+                doubts(aboutGroup: name) + doubts(aboutAddressIn: name)
+            }
         }
+        try note("settings", line: file.level.line) { doubts(aboutAddressIn: nil) }
         for (name, namespace) in file.namespaces.sortedByKey {
             try note("namespaces.\(name)", line: namespace.line) {
                 doubts(about: namespace.policy, of: name)
@@ -122,6 +125,17 @@ struct FleetReview {
     private func doubts(aboutGroup name: String) -> [String] {
         let isEmpty: Bool = !file.sites.values.contains { $0.groups.contains(name) }
         return isEmpty && !file.sites.isEmpty ? ["no site is in the group '\(name)'"] : []
+    }
+
+    /// - Parameter group: nil for the whole fleet.
+    private func doubts(aboutAddressIn group: String?) -> [String] {
+        let level: FleetFile.Level? = if let group { file.groups[group] } else { file.level }
+        guard let address = level?.settings["site.address"] else { return [] }
+        let sites: [FleetFile.Site] = file.sites.values.filter { site in
+            site.level.settings["site.address"] == nil
+                && (group.map { site.groups.contains($0) } ?? true)
+        }
+        return sites.count > 1 ? ["\(sites.count) sites would claim site.address \(address)"] : []
     }
 
     private func existing(_ name: String) -> NamespaceView? {

@@ -21,7 +21,8 @@ struct AuthorityPlan {
 
     init(for file: FleetFile) throws {
         let stated = try NameSet(checking: Self.privateDomains + file.domains)
-        let hosts = try NameSet(checking: file.sites.values.flatMap(\.hosts))
+        let all: [String] = file.sites.values.flatMap(\.hosts)
+        let hosts = try NameSet(checking: all.filter { !SubjectAltName.endsInNumber($0) })
         let outside: Set<String> = hosts.subtracting(hosts.permitted(by: stated)).domains
         assumed = Set(outside.map(Self.domain)).sorted()
         constraints = stated.union(try NameSet(checking: assumed))
