@@ -61,6 +61,8 @@ struct FleetApply: AsyncParsableCommand {
                 meshctl context add hq --ssh HOST
                 meshctl fleet apply \(input.file) --context hq
                 """)
+        } else if !mesh.unresolved.isEmpty {
+            Console.report("! the mesh may still differ from the file; see the warnings above")
         }
     }
 
@@ -78,7 +80,13 @@ struct FleetApply: AsyncParsableCommand {
         let isRisky: Bool = steps.contains { $0.isGuardedRemoval || !$0.warnings.isEmpty }
         let isDoubtful: Bool = !cautions.isEmpty || (!steps.isEmpty && !plan.doubts.isEmpty)
         if consent.isGiven || isRisky || (asks && isDoubtful) {
-            try consent.require(try mesh.keys.root().name, to: "apply this plan")
+            let name: String = try mesh.keys.root().name
+            if !asks, consent.name != name {
+                Console.report(
+                    "--confirm takes the mesh's name, or the whole ID that 'meshctl fleet diff' prints, such as plan:3f9c0a71b2de"
+                )
+            }
+            try consent.require(name, to: "apply this plan")
         } else if asks, !steps.isEmpty {
             try consent.require("yes", to: "apply this plan")
         } else {

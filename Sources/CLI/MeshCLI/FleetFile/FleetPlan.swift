@@ -8,11 +8,14 @@ struct FleetPlan {
     struct Difference: Encodable {
         let action: FleetStep.Action
         let subject: String
+        let detail: String?
     }
 
     struct Report: Encodable {
         let differences: [Difference]
         let warnings: [String]
+        let unresolved: [String]
+        let leftAlone: [String]
         let plan: String
     }
 
@@ -27,6 +30,7 @@ struct FleetPlan {
     private(set) var foreign: [String] = []
     /// What `FleetReview` found suspicious in the file.
     var doubts: [String] = []
+    private var unresolved: [String] = []
     private let prunesForeign: Bool
     private let lastRevision: String
     /// What an earlier file declared and this one omits.
@@ -60,6 +64,11 @@ struct FleetPlan {
             removals = own.filter { $0.action == .remove } + removals
         }
         steps += removals
+        for name in omitted.sorted() where name.hasPrefix("channel ") || name == "list of seeds" {
+            outstanding.insert(name)
+            mesh.leaveUnresolved("the file no longer has the \(name), which cannot be removed")
+        }
+        unresolved = mesh.unresolved
     }
 
     /// Changes with the file, the last revision and the steps. It ignores the warnings' texts,
@@ -79,19 +88,20 @@ struct FleetPlan {
     var report: Report {
         Report(
             differences: steps.flatMap { step in
-                step.subjects.map { Difference(action: step.action, subject: $0) }
-            }, warnings: steps.flatMap { $0.warnings + $0.cautions } + doubts, plan: id)
+                step.subjects.map {
+                    Difference(action: step.action, subject: $0, detail: step.detail)
+                }
+            }, warnings: steps.flatMap { $0.warnings + $0.cautions } + doubts,
+            unresolved: unresolved, leftAlone: prunesForeign ? [] : foreign, plan: id)
     }
 
     func show() {
         for step in steps {
-            for line in step.lines { Console.line(line) }
+            let suffix: String = step.detail.map { ": \($0)" } ?? ""
+            for line in step.lines { Console.line(Console.isTerminal ? line + suffix : line) }
             for warning in step.warnings + step.cautions { Console.line("! \(warning)") }
         }
         for doubt in doubts { Console.report("! \(doubt)") }
-        for name in omitted.sorted() where name.hasPrefix("channel ") || name == "list of seeds" {
-            Console.report("! the file no longer has the \(name), which cannot be removed")
-        }
         if prunesForeign {
             for subject in foreign {
                 Console.report("! --prune removes what no recorded file declared: \(subject)")

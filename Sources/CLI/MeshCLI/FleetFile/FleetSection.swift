@@ -37,6 +37,8 @@ struct FleetStep {
     var isRoutine: Bool = false
     /// Replaces `subjects` in the plan's ID if those depend on the time.
     var identity: [String]?
+    /// Follows the subject at a terminal only, because scripts match the piped lines.
+    var detail: String?
 
     init(
         _ action: Action, _ subjects: [String], warnings: [String] = [], cautions: [String] = [],

@@ -36,6 +36,8 @@ final class ManagedMesh {
     private(set) var servers: [FleetOverview.Server] = []
     /// The signed changes, including those of the steps that have run.
     private(set) var state: FleetState = FleetState()
+    /// The differences from the file that no step removes, and what could not be compared.
+    private(set) var unresolved: [String] = []
     /// The changes in `state` that the centre lacks.
     private var backlog: [FleetChange] = []
 
@@ -52,7 +54,9 @@ final class ManagedMesh {
         let base: String = keys.path.hasPrefix("/") ? "" : FileManager.default.currentDirectoryPath
         let path: [Substring] = "\(base)/\(keys.path)".split(separator: "/").filter { $0 != "." }
         origin = FleetRevision.hash([ProcessInfo.processInfo.hostName] + path.map(String.init))
-        client = try await Self.centre(of: keys, at: connection)
+        var gaps: [String] = []
+        client = try await Self.centre(of: keys, at: connection, gaps: &gaps)
+        for gap in gaps { leaveUnresolved(gap) }
         if let client {
             try await KeyCheck(use, of: keys, at: client).run()
             let overview = try await FleetOverview(client, root: try keys.root())
@@ -68,14 +72,19 @@ final class ManagedMesh {
         }
         memory = FleetMemory(state)
         if memory.unreadableCount > 0 {
-            Console.notice("! part of the history is unreadable, so a plan may lack removals")
+            leaveUnresolved("part of the history is unreadable, so a plan may lack removals")
         }
     }
 
+    func leaveUnresolved(_ text: String) {
+        Console.notice("! \(text)")
+        unresolved.append(text)
+    }
+
     /// Returns nil only for a new mesh. For any other, a plan without the centre would be wrong.
-    private static func centre(of keys: KeyDirectory, at connection: Connection) async throws
-        -> NodeClient?
-    {
+    private static func centre(
+        of keys: KeyDirectory, at connection: Connection, gaps: inout [String]
+    ) async throws -> NodeClient? {
         let root: RootDocument = try keys.root()
         let isNew: Bool = try UnsentChanges(folder: keys).exists || keys.issuedTickets().isEmpty
         let flags: [String?] = [
@@ -90,8 +99,8 @@ final class ManagedMesh {
                 throw Failure("\(reason); nothing was done")
             }
         } catch  where isNew && flags.allSatisfy({ $0 == nil }) {
-            if let mismatch { Console.report("! \(mismatch), so this plan is for a new mesh") }
-            Console.notice(
+            if let mismatch { gaps.append("\(mismatch), so this plan is for a new mesh") }
+            gaps.append(
                 "found no server of '\(root.name)', so this covers only tickets, seeds, groups and settings"
             )
             return nil

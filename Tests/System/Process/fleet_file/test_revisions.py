@@ -115,3 +115,44 @@ def test_the_plan_names_a_site_that_differs_only_in_case(centre):
     fleet(centre, "apply", file({"hull": {"servers": ["a"]}}))
     plan = fleet(centre, "diff", file({"Hull": {"servers": ["a"]}}), status=ExitCode.DEGRADED).stdout
     assert "! the site 'Hull' differs from 'hull'" in plan
+
+
+def test_a_difference_that_no_step_removes_is_named_at_every_run(centre):
+    fleet(centre, "apply", file(seeds=[centre.address], channels={"kiosk": {}}))
+    empty = json.dumps({"sites": {}})
+    for _ in range(2):
+        warnings = fleet(centre, "apply", empty).stderr
+        assert "the mesh may still differ from the file" in warnings
+        unresolved = json.loads(fleet(centre, "diff", empty, "--output=json").stdout)["unresolved"]
+        for name, text in zip(("hq/centre", "channel kiosk", "list of seeds"), unresolved, strict=True):
+            assert name in text
+            assert text in warnings
+    hosts = file({"hq": HQ["hq"] | {"hosts": ["centre.example"]}})
+    assert "no TLS authority here" in fleet(centre, "apply", hosts).stderr
+
+
+def test_a_group_reaches_the_server_whose_ticket_lacks_it(centre):
+    centre.ctl("ticket", "create", "--site=york", "--node=a", "--group=north", "--out=a.ticket")
+    centre.ctl("ticket", "create", "--site=york", "--node=b", "--out=b.ticket")
+    text = file({"york": {"servers": ["a", "b"], "groups": ["north"]}}, groups={"north": {}})
+    assert fleet(centre, "apply", text).stdout == "+ group north: site york\n"
+    fleet(centre, "diff", text)
+
+
+def test_the_plan_says_that_the_keys_belong_to_another_mesh(sandbox, centre):
+    sandbox.run("meshctl", "mesh", "create", "other", "--name=other")
+    (sandbox.path / "fleet.yaml").write_text(file())
+    sandbox.env["MESH_DATA"] = str(centre.data)
+    diff = sandbox.run("meshctl", "fleet", "diff", "--keys=other", "--output=json", check=False)
+    assert "so this plan is for a new mesh" in diff.stderr
+    assert "so this plan is for a new mesh" in json.loads(diff.stdout)["unresolved"][0]
+
+
+def test_a_refusal_shows_the_form_of_confirm_and_the_plan_a_tokens_grants(centre):
+    text = file(tokens={"till": {"sites": ["hq"], "allow": ["*:r"]}})
+    plan = json.loads(fleet(centre, "diff", text, "--output=json", status=ExitCode.DEGRADED).stdout)
+    assert plan["differences"] == [{"action": "add", "subject": "token hq/till", "detail": "allows *:r"}]
+    bare = plan["plan"].removeprefix("plan:")
+    assert "such as plan:" in fleet(centre, "apply", text, f"--confirm={bare}", status=ExitCode.ERROR).stderr
+    assert fleet(centre, "apply", text).stdout == "+ token hq/till\n"
+    assert "such as plan:" in fleet(centre, "apply", file(), "--prune", status=ExitCode.ERROR).stderr

@@ -43,7 +43,12 @@ struct CertificateSection: FleetSection {
     }
 
     func steps(toward file: FleetFile) async throws -> [FleetStep] {
-        guard CertificateSigner.isAvailable, keys.hasFile("tls.crt") else { return [] }
+        guard CertificateSigner.isAvailable, keys.hasFile("tls.crt") else {
+            if mesh.servers.contains(where: { file.sites[$0.site]?.addresses.isEmpty == false }) {
+                mesh.leaveUnresolved("no TLS authority here can certify the members' 'hosts'")
+            }
+            return []
+        }
         let policy = RenewalPolicy(
             authority: try TLSAuthority.certificate(in: keys), now: Int64(SigningClock.now / 1000),
             withinDays: nil, days: nil, ignoresRevocations: false)
@@ -55,9 +60,9 @@ struct CertificateSection: FleetSection {
             let kept: [String: String] =
                 mesh.prunes ? [:] : mesh.state.declared("site", for: .site(site.site))
             let names = try SiteNames(declared: kept.merging(declared.addresses) { $1 })
-            all += updates(at: site, toward: names, policy, warnings: &warnings)
+            all += updates(at: site, toward: names, of: declared, policy, warnings: &warnings)
         }
-        for warning in warnings.sorted() { Console.report("! \(warning)") }
+        for warning in warnings.sorted() { mesh.leaveUnresolved(warning) }
         guard !all.isEmpty else { return [] }
         return [
             FleetStep(
@@ -81,14 +86,14 @@ struct CertificateSection: FleetSection {
             } while after != nil
         } catch let failure as Failure {
             // An old server or a wrong clock need not hold up the rest of the file.
-            Console.report("! the TLS certificates were not compared: \(failure)")
+            mesh.leaveUnresolved("the TLS certificates were not compared: \(failure)")
         }
         return sites
     }
 
     private func updates(
-        at site: TLSCertificatesView.Site, toward names: SiteNames, _ policy: RenewalPolicy,
-        warnings: inout Set<String>
+        at site: TLSCertificatesView.Site, toward names: SiteNames, of declared: FleetFile.Site,
+        _ policy: RenewalPolicy, warnings: inout Set<String>
     ) -> [Update] {
         let rules = TicketCertificates(authority: policy.authority)
         let profile: CertificateProfile = rules.profile(for: names)
@@ -96,13 +101,23 @@ struct CertificateSection: FleetSection {
             // 'site renew-certificates' reports a certificate that cannot be read.
             guard let bytes = server.certificates,
                 let original = try? X509Certificate(der: Array(bytes)), original.isFromTicket
-            else { return nil }
+            else {
+                let gap: String = "the 'hosts' of \(site.site) were not compared on every server"
+                if !declared.hosts.isEmpty { warnings.insert(gap) }
+                return nil
+            }
             if let warning = rules.shortfall(for: names) { warnings.insert(warning) }
             let latest: X509Certificate = policy.latest(of: original, at: site)
             // Mbed TLS gains nothing from a new intermediate until the authority is reissued.
             let isOutdated: Bool =
                 latest.hasCriticalConstraints && !policy.authority.hasCriticalConstraints
             guard latest.profile != profile || isOutdated || policy.isDue(latest) else {
+                return nil
+            }
+            let numbered: [String] = declared.hosts.filter(SubjectAltName.endsInNumber)
+            let held: Set<String> = latest.subjectNames.domains
+            if !policy.isDue(latest), !held.isDisjoint(with: numbered.map { $0.lowercased() }) {
+                warnings.insert("\(site.site) keeps its certificates until they are due")
                 return nil
             }
             let installed = InstalledCertificate(

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshAPI
 import MeshCore
 import MeshReplication
 import MeshTrust
@@ -79,6 +80,7 @@ struct DeclarationSection: FleetSection {
                 subjects[.change, default: []].append("\(title): settle concurrent changes")
             }
         }
+        reportFailedSettings(unchangedBy: changes)
         // The first of these steps signs the final values, so that servers restart only once.
         var reset = FleetStep(.remove, routine) { [changes] in try await mesh.sign(changes) }
         reset.isRoutine = true
@@ -89,6 +91,18 @@ struct DeclarationSection: FleetSection {
             }
         }
         return steps + [reset]
+    }
+
+    private func reportFailedSettings(unchangedBy changes: [FleetChange.Setting]) {
+        let changed: Set<FleetChange.Register> = Set(changes.map(\.register))
+        let failed: [FleetOverview.Server] = mesh.servers.filter {
+            ["failed", "partial", "unsupported"].contains($0.settingsStatus?.rawValue ?? "")
+                && !Declaration.Subject.including(site: $0.site, node: $0.node, groups: $0.groups)
+                    .contains { subject in changed.contains(.topic(RemoteSettings.topic, subject)) }
+        }
+        guard !failed.isEmpty else { return }
+        mesh.leaveUnresolved(
+            "declared settings are not in force at \(failed.names) (run: meshctl fleet status)")
     }
 
     private static func isLocal(_ listen: String) -> Bool {

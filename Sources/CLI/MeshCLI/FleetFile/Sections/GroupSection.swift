@@ -51,10 +51,15 @@ struct GroupSection: FleetSection {
                     "site '\(name)' has only central servers, which hold every group",
                     line: site.level.line)
             }
-            let contested: [String] = mesh.state.groups(of: name).keys.filter {
+            let overrides: [String: Bool] = mesh.state.groups(of: name)
+            let tickets: [[String]] = Array(ticketGroups[name, default: [:]].values)
+            let complete: Set<String> = present.filter { group in
+                overrides[group] != nil || tickets.allSatisfy { $0.contains(group) }
+            }
+            let contested: [String] = overrides.keys.filter {
                 mesh.state.isContested(.membership(group: $0, site: name, isMember: true))
             }
-            added += Set(site.groups).subtracting(present.subtracting(contested)).sorted().map {
+            added += Set(site.groups).subtracting(complete.subtracting(contested)).sorted().map {
                 ($0, name)
             }
             removed += present.union(contested).subtracting(site.groups).sorted().map { ($0, name) }

@@ -77,13 +77,13 @@ struct ServerSection: FleetSection {
             switch (servers[order.server], newestTickets[order.server]) {
             case (nil, nil)
             where mesh.memory.hasIssuedTicket(of: order.server, askedBy: mesh.origin):
-                Console.notice(
-                    "! \(order.server) is not a member, and another key directory has issued its ticket; if that is lost, run: meshctl ticket create"
+                mesh.leaveUnresolved(
+                    "\(order.server) is not a member, and another key directory has issued its ticket, or was interrupted; if you have none, run: meshctl ticket create"
                 )
             case (nil, nil): orders.append(order)
             case (nil, _?):
-                Console.notice(
-                    "! \(order.server) has left or was revoked; remove it from the file, or run: meshctl replace \(order.server)"
+                mesh.leaveUnresolved(
+                    "\(order.server) has left or was revoked; remove it from the file, or run: meshctl replace \(order.server)"
                 )
             case (_?, let ticket?) where try folder.hasStaged(ticket): staged.append(order.server)
             default: existing.append(order)
@@ -202,8 +202,8 @@ struct ServerSection: FleetSection {
             file.sites[$0.site]?.servers[$0.node] == nil
         }
         if !members.isEmpty {
-            Console.notice(
-                "! members that are not in the file: \(members.names); add them, or remove them with 'meshctl leave', 'revoke' or 'site close'"
+            mesh.leaveUnresolved(
+                "members that are not in the file: \(members.names); add them, or remove them with 'meshctl leave', 'revoke' or 'site close'"
             )
         }
         let tickets: [IssuedTicket] = unused.filter { file.sites[$0.site]?.servers[$0.node] == nil }
@@ -231,8 +231,8 @@ struct ServerSection: FleetSection {
                 && mesh.memory.hasIssuedTicket(of: server, askedBy: mesh.origin)
         }
         for name in names {
-            Console.notice(
-                "! the ticket of \(name) may still be valid; apply this file with the key directory that issued it"
+            mesh.leaveUnresolved(
+                "the ticket of \(name) may still be valid; apply this file with the key directory that issued it"
             )
         }
         return .postponing(names)

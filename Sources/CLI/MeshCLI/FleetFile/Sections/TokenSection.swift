@@ -6,9 +6,9 @@ import MeshClient
 
 /// The API tokens of the sites in a fleet file. A change keeps the secret that the clients have.
 struct TokenSection: FleetSection {
+    private let mesh: ManagedMesh
     private let issuer: TokenIssuer
     private let folder: String
-    private let prunes: Bool
     private let remembered: Set<String>
     private let now: UInt64 = SigningClock.now
 
@@ -18,7 +18,7 @@ struct TokenSection: FleetSection {
         client.onWarning = nil
         issuer = TokenIssuer(client: client)
         folder = mesh.out + "/tokens"
-        prunes = mesh.prunes
+        self.mesh = mesh
         remembered = mesh.memory.names.filter { $0.hasPrefix("token ") }
     }
 
@@ -48,10 +48,10 @@ struct TokenSection: FleetSection {
         var steps: [FleetStep] = []
         var undeclared: [String: TokenView]
         do { undeclared = try await issuer.all().currentByName } catch let problem as Problem
-            where file.tokens.isEmpty && !prunes
+            where file.tokens.isEmpty && !mesh.prunes
         {
             // The list could only yield removals, which would be skipped.
-            Console.notice("! the tokens were not compared: \(problem.detail)")
+            mesh.leaveUnresolved("the tokens were not compared: \(problem.detail)")
             return [.postponing(Array(remembered))]
         }
         var changedSites: Set<String> = []
@@ -89,7 +89,8 @@ struct TokenSection: FleetSection {
         // A restored centre cannot know what an offline site holds, so the file is the only sign.
         let warning: String =
             "\(file.path) exists, but its token was revoked or the centre lacks it; after a restore, wait until \(site) has reconnected"
-        return FleetStep(.add, ["token \(site)/\(name)"], warnings: file.exists ? [warning] : []) {
+        let warnings: [String] = file.exists ? [warning] : []
+        var step = FleetStep(.add, ["token \(site)/\(name)"], warnings: warnings) {
             try SecretFile.createFolder(folder)
             try FileManager.default.createPrivateDirectory(file.folder)
             let expiry: UInt64? = terms.days.map { TokenTerms.expiry(days: $0, from: now) }
@@ -97,6 +98,8 @@ struct TokenSection: FleetSection {
                 TokenView(name: name, allow: terms.allow, expiresMs: expiry), site: site, to: file)
             Console.notice("the secrets of new tokens are in \(folder)")
         }
+        step.detail = "allows \(terms.allow.joined(separator: " "))"
+        return step
     }
 
     private func recovery(of token: TokenView) throws -> FleetStep? {
