@@ -8,7 +8,8 @@ struct FleetStatus: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "status", abstract: "Show which servers have their settings and upgrade.",
         discussion: """
-            Run this against a central server. Exits with 2 until everything is applied.
+            Run this against a central server. Exits with 2 until everything is done. A terminal \
+            shows done, waiting, failed or unknown, and a pipe shows these states:
 
               applied      The server runs with the declared settings, or its own override them.
               pending      It has not confirmed the change: it may be offline, or yet to join.
@@ -69,7 +70,8 @@ struct FleetStatus: AsyncParsableCommand {
                     ],
                     rows.map { (row: Row) -> [String] in
                         let rest: [String] = [
-                            row.upgrade?.rawValue ?? "-", row.settings.rawValue, row.reason ?? "-",
+                            row.upgrade.map { ProgressWord.of($0.rawValue) } ?? "-",
+                            ProgressWord.of(row.settings.rawValue), row.reason ?? "-",
                         ]
                         return [row.name] + UpgradeStatus.atTerminal(row.running) + rest
                     })

@@ -53,9 +53,10 @@ struct GroupRow: Encodable {
     }
 
     var cells: [String] {
-        [
+        let word: String = ProgressWord.of(status)
+        return [
             group, site, member ? "yes" : "no", changedMs.map(Console.date) ?? "tickets",
-            servers.isEmpty ? status : "\(status): \(servers.joined(separator: ", "))",
+            servers.isEmpty ? word : "\(word): \(servers.joined(separator: ", "))",
         ]
     }
 }

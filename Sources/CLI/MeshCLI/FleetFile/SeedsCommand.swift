@@ -58,7 +58,8 @@ struct SeedsCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "show", abstract: "Show the fleet's seeds, and which servers use them.",
             discussion: """
-                Run this against a central server. Exits with 2 unless every status is applied.
+                Run this against a central server. Exits with 2 until every server is done. A \
+                terminal shows done, waiting or unknown, and a pipe shows these states:
 
                   applied      The server has reached the centre at a new seed.
                   unreached    It has the new seeds, but none has worked yet.
@@ -109,7 +110,7 @@ struct SeedsCommand: AsyncParsableCommand {
                 }
                 output.table(
                     ["SITE", "NODE", "STATUS"],
-                    report.servers.map { [$0.site, $0.node, $0.status.rawValue] })
+                    report.servers.map { [$0.site, $0.node, ProgressWord.of($0.status.rawValue)] })
             }
         }
     }
