@@ -75,7 +75,10 @@ extension TestNode {
                 issues.map(\.message) == [
                     "the token till, which clients of hq/centre use, expires in 20 days"
                 ])
-            #expect(issues.map(\.advice) == ["run: meshctl token extend till --site hq --days 365"])
+            #expect(
+                issues.map(\.advice) == [
+                    "apply the fleet file if it declares the token, or else run: meshctl token extend till --site hq --days 365"
+                ])
 
             try await server.tokens.revoke(named: "till", of: nil)
             try await server.advance(by: RequestWatch.interval)

@@ -170,7 +170,7 @@ struct GroupCommand: AsyncParsableCommand {
                 output.table(["GROUP", "SITE", "MEMBER", "SOURCE", "STATUS"], rows.map(\.cells))
                 for row in rows where row.status == GroupRow.partial {
                     Console.report(
-                        "! \(row.site) receives \(row.group) only while its gateway has that group (run: meshctl group add \(row.group) \(row.site))"
+                        "! \(row.site) receives \(row.group) only while its gateway has that group; declare it in the fleet file, or without one run: meshctl group add \(row.group) \(row.site)"
                     )
                 }
             }

@@ -62,11 +62,11 @@ struct HealthText {
     }
 
     var extensionAdvice: String {
-        "run: meshctl token extend \(issue.text(.token) ?? "NAME") \(siteOption) --days 365"
+        "apply the fleet file if it declares the token, or else run: meshctl token extend \(issue.text(.token) ?? "NAME") \(siteOption) --days 365"
     }
 
     private var tokenAdvice: String {
-        "give the clients a new token from 'meshctl token create \(siteOption)', and revoke the old one"
+        "give the clients a new token from the fleet file or else 'meshctl token create \(siteOption)', and revoke the old one"
     }
 
     var refusalAdvice: String {
@@ -75,9 +75,12 @@ struct HealthText {
         case "token_revoked", "unauthorised": tokenAdvice
         case "forbidden":
             "compare the grants in 'meshctl token list \(siteOption)' with the application's needs"
-        case "needs_index": "create the index that the response names, with 'meshctl index create'"
-        case "schema_violated": "correct the application, or the schema with 'meshctl schema'"
-        case "unknown_namespace": "correct the application, or run: meshctl namespace create"
+        case "needs_index":
+            "declare the index that the response names in the fleet file, or without one run: meshctl index create"
+        case "schema_violated":
+            "correct the application, or the schema in the fleet file or else with 'meshctl schema'"
+        case "unknown_namespace":
+            "correct the application, or declare the namespace in the fleet file; without one, run: meshctl namespace create"
         case "exists": "give the client unused keys; a reinstalled one may be repeating its numbers"
         case "host_refused": "add the name that the clients use to http.hosts"
         case RequestWatch.tlsNotOffered: "remove http.plaintext, or give the clients http: URLs"
