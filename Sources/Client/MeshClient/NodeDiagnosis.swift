@@ -2,7 +2,7 @@
 
 package import MeshAPI
 
-/// Reads the stored log of any server, or restarts it, through a central server.
+/// Reads the stored log of any server, restarts it or dismisses it, through a central server.
 extension NodeClient {
     /// A full log takes about half as many responses.
     private static let logPagesMax: Int = 128
@@ -26,6 +26,11 @@ extension NodeClient {
 
     package func restart(_ server: String) async throws {
         _ = try await perform(posting: "/v1/restarts/\(Path.escape(server))")
+    }
+
+    package func dismiss(_ server: String, signature: String) async throws {
+        _ = try await perform(
+            posting: "/v1/departures/\(Path.escape(server))?signature=\(signature)")
     }
 
     private func perform(posting path: String) async throws -> APIResponse {

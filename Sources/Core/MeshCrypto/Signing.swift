@@ -39,6 +39,8 @@ package enum SigningContext: String, CaseIterable, Sendable {
     case delegation = "MESH1 delegate"
     /// A server's signature of a bundle that it writes, up to one of its parts.
     case bundle = "MESH1 bundle"
+    /// An operator's order that a server hands over its records and leaves the mesh.
+    case departure = "MESH1 leave"
 
     package var label: [UInt8] {
         var label = [UInt8](repeating: 0, count: 32)

@@ -78,11 +78,8 @@ public final class MeshNode: Sendable {
         erasures = ErasureService(writer: store.writer, sources: parts.sources, shards: shards)
         staleSites = StaleSiteMonitor(sources: fleet.sources, shards: shards)
         disk = DiskAccess(store: store.reader, monitor: parts.disk)
-        let departure = Departure(
-            storage: parts.storage, writer: store.writer, directory: configuration.directory,
-            engine: engine, shards: shards, state: parts.departureState, lifecycle: parts.lifecycle,
-            clock: clock)
-        control = NodeControl(engine: engine, readiness: parts.readiness, departure: departure)
+        control = NodeControl(
+            engine: engine, readiness: parts.readiness, departure: parts.departure)
     }
 
     /// Runs the node until the task is cancelled or the disk fails.

@@ -14,7 +14,7 @@ import Testing
 /// only reads them. `.releaseRights` reassigns them, so it must not take effect long after it was
 /// sent.
 @Suite struct InquiryTests {
-    @Test(arguments: [Inquiry.Topic.releaseRights, .restart, .pairing, .rights])
+    @Test(arguments: [Inquiry.Topic.releaseRights, .restart, .pairing, .leave, .rights])
     func `only an action expires, after five minutes`(topic: Inquiry.Topic) async throws {
         let mesh = try TestMesh()
         let centre = mesh.identity("c", site: "hq", central: true)

@@ -14,10 +14,12 @@ extension SiteCommand {
                 Use this for a site that has shut down, so that it is no longer reported as \
                 offline. Its records on the connected server are kept.
 
-                Run 'meshctl leave' first on each server that is still running, so that it hands \
-                off its data. Unreachable servers are revoked, and any of their writes that the \
-                connected server has not received are discarded. Make sure that the site is really \
-                gone and not just disconnected, and run this against a central server.
+                Run this against a central server. Running servers hand over their records and \
+                leave, one at a time. It exits with 2 if any server has not confirmed that.
+
+                If no server is reachable, they are revoked instead, and any of their writes that \
+                the connected server has not received are discarded. Make sure that the site is \
+                really gone and not just disconnected.
                 """)
 
         @Argument(help: "The site.") var site: String
@@ -50,6 +52,12 @@ extension SiteCommand {
         func run() async throws {
             try Sodium.start()
             let client = try connection.client()
+            let shutdown = SiteShutdown(site: site, client: client)
+            let members: [PeerView] = try await shutdown.members()
+            if members.contains(where: { $0.state != .away }) {
+                try await shutdown.run(members, folder: signer.folder, consent: consent)
+                return Console.report("\(site) is closed: its servers handed over to the centre")
+            }
             var all = try await planRevocations(client)
             while !all.isEmpty {
                 for server in all {
@@ -58,7 +66,8 @@ extension SiteCommand {
                     )
                 }
                 Console.line(
-                    "! any writes that these servers accepted since then will be discarded")
+                    "! any writes that these servers accepted since then will be discarded; it is unknown whether there are any, so wait if \(site) is only offline"
+                )
                 try consent.require(site, to: "close it")
                 // The site may have reconnected while the prompt was waiting.
                 let latest = try await planRevocations(client)
@@ -81,17 +90,11 @@ extension SiteCommand {
         }
 
         private func planRevocations(_ client: NodeClient) async throws -> [PlannedRevocation] {
-            let known = try await client.peers(site: site).peers.filter {
-                $0.site == site
-            }
-            guard !known.isEmpty else {
-                throw Failure("site '\(site)' has no servers (run: meshctl sites --all)", code: 4)
-            }
-            let servers = known.filter(\.state.isMember)
+            let servers: [PeerView] = try await SiteShutdown(site: site, client: client).members()
             if servers.isEmpty { return [] }
             if let server = servers.first(where: { $0.state != .away }) {
                 throw Failure(
-                    "\(site)/\(server.node) is still reachable; run 'meshctl leave' on it first, so that it hands off its data"
+                    "\(site)/\(server.node) is reachable again; nothing was done, so repeat this command"
                 )
             }
             _ = try signer.folder.revokeKey()

@@ -11,14 +11,14 @@ package struct Inquiry: Hashable, Sendable {
         case status = 1
         case why, discovery, logs
         case rights, releaseRights, discarded, settings
-        case logPage, restart, pairing
+        case logPage, restart, pairing, leave
 
         /// The topics of `meshctl ask`, which needs only the permission to read.
         package static let diagnostics: [Topic] = [.status, .why, .discovery, .logs, .settings]
 
         package var takesArguments: Bool { self == .logPage || self == .pairing }
         /// Whether the request changes something, and so must not take effect much later.
-        package var isAction: Bool { [.releaseRights, .restart, .pairing].contains(self) }
+        package var isAction: Bool { [.releaseRights, .restart, .pairing, .leave].contains(self) }
         /// Versions before 0.4 ignore a request with any other topic.
         package var isKnownToAllVersions: Bool { rawValue <= Self.logs.rawValue }
 
@@ -37,7 +37,7 @@ package struct Inquiry: Hashable, Sendable {
     /// A random ID, which the response repeats.
     package let number: UInt64
     package let topic: Topic
-    /// What `why`, `releaseRights` or `discarded` is about; empty for the others.
+    /// What `why`, `releaseRights` or `discarded` is about, or the signature of `leave`.
     package let subject: String
     /// A JSON object if the topic `takesArguments`, and otherwise empty.
     package let arguments: [UInt8]

@@ -18,15 +18,17 @@ package final class InquiryResponder: Sendable {
     private let records: Inquiries
     private let fleet: FleetService
     private let process: HostProcess
+    private let departure: Departure
     private let rights: RightsService
     private let discards: DiscardTransfer
     private let pairing: Mutex<PairingHandler?> = Mutex(nil)
     private var store: StoreReader { records.writer.reader }
 
-    init(writer: StoreWriter, fleet: FleetService, process: HostProcess) {
+    init(writer: StoreWriter, fleet: FleetService, process: HostProcess, departure: Departure) {
         records = Inquiries(writer: writer)
         self.fleet = fleet
         self.process = process
+        self.departure = departure
         rights = RightsService(writer: writer)
         discards = DiscardTransfer(store: writer.reader, clock: fleet.sources.clock)
     }
@@ -58,6 +60,7 @@ package final class InquiryResponder: Sendable {
     /// Does what has to wait for the response.
     func finish(_ inquiry: Inquiry, status: UInt16) {
         if inquiry.topic == .restart, status == 200 { process.beginRestart() }
+        if inquiry.topic == .leave, status == 200 { departure.begin() }
     }
 
     func reply(to inquiry: Inquiry) async -> RemoteInquiries.Reply {
@@ -71,6 +74,7 @@ package final class InquiryResponder: Sendable {
                 case .logs: try MeshJSON.encode(try process.page(LogQuery()))
                 case .logPage: try MeshJSON.encode(try process.page(inquiry.decodeArguments()))
                 case .restart: try MeshJSON.encode(try await process.admitRestart())
+                case .leave: try MeshJSON.encode(try departure.admit(subject))
                 case .pairing: try MeshJSON.encode(try offerPairing(for: inquiry))
                 case .settings: try MeshJSON.encode(try process.settings())
                 case .rights: try MeshJSON.encode(try await rights.site())

@@ -3,7 +3,7 @@
 package import MeshAPI
 internal import MeshCore
 internal import MeshMembership
-internal import MeshReplication
+package import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
@@ -51,8 +51,11 @@ package final class RemoteInquiries: Sendable {
         return try await ask(inquiry, of: try await certificate(of: server))
     }
 
-    package func restart(_ server: String) async throws -> Reply {
-        let inquiry = Inquiry(number: .random(in: .min ... .max), .restart, subject: "")
+    /// - Parameter subject: at most 255 bytes.
+    package func order(_ topic: Inquiry.Topic, subject: String = "", to server: String)
+        async throws -> Reply
+    {
+        let inquiry = Inquiry(number: .random(in: .min ... .max), topic, subject: subject)
         let target: Certificate = try await certificate(of: server)
         // A separate task withdraws an unanswered request even if the client has disconnected.
         return try await Task(executorPreference: store.readers) {
@@ -122,7 +125,7 @@ package final class RemoteInquiries: Sendable {
         let remark: String =
             await report(of: target.node)?.hasFailedDisk == true
             ? ", because its disk takes no writes"
-            : inquiry.topic == .restart ? ", but may still restart" : ""
+            : [.restart, .leave].contains(inquiry.topic) ? ", but may still \(inquiry.topic)" : ""
         throw MeshError(
             .unanswered, "\(name) did not respond within 10 s\(remark) (run: meshctl why \(name))")
     }

@@ -2,6 +2,7 @@
 
 internal import MeshAPI
 internal import MeshCore
+internal import MeshCrypto
 internal import MeshEngine
 internal import MeshStore
 internal import MeshTrust
@@ -58,6 +59,28 @@ struct Departure: Sendable {
         return target
     }
 
+    /// Returns the response to the centre's order to leave, or throws the refusal. The order needs
+    /// a revoke key, so that a stolen central server cannot close the sites.
+    ///
+    /// - Parameter order: the signature of this server's ID, in hexadecimal.
+    func admit(_ order: String) throws -> [String: Int] {
+        let root: RootDocument = store.identity.root
+        let own: [UInt8] = Array(store.identity.certificate.node.description.utf8)
+        guard let signature = Hex.decode(order).flatMap({ Signature($0) }),
+            root.revokeKeys.map({ VerifyingKey($0) }).contains(where: {
+                $0.isValid && $0.verify(signature, of: own, for: .departure, in: root.meshID)
+            })
+        else { throw MeshError(.forbidden, "no current revoke key has signed the order to leave") }
+        return ["v": meshAPIVersion]
+    }
+
+    /// Call this once the response to the order is stored, because leaving refuses all writes.
+    func begin() {
+        Task(executorPreference: store.readers) {
+            await store.attempt("leave the mesh") { _ = try await leave(isForced: false) }
+        }
+    }
+
     private func handOver(isForced: Bool) async throws -> NodeID? {
         // Jobs run in order, so every accepted write is stored once this one returns.
         do { _ = try await writer.ingest([]) } catch { if !isForced { throw error } }
@@ -84,8 +107,10 @@ struct Departure: Sendable {
     private func requireEscrowOwnersLinked() async throws {
         let linked = Set(await engine.snapshot().peers.map(\.certificate.node))
         let own: NodeID = store.identity.certificate.node
+        let departures: [NodeID: [UInt8]] = try store.peers.departures()
         let absent = try store.escrowedKeys.owners().filter {
             $0 != own && !linked.contains($0) && !store.revoked.contains($0)
+                && departures[$0] == nil
         }
         if absent.isEmpty { return }
         let names: String = absent.map { $0.description.prefix(8) }.sorted().joined(separator: ", ")

@@ -26,6 +26,7 @@ final class NodeParts: Sendable {
     let scheduler: LoopScheduler
     let runtime: NodeRuntime
     let lifecycle: Lifecycle
+    let departure: Departure
     let identity: IdentityUpdater
     let disk: DiskMonitor
     let clients: ClientMonitor
@@ -93,13 +94,18 @@ final class NodeParts: Sendable {
                 localStateFailure: storage.localStateFailure, dataDirectory: directory,
                 clients: clients, rejections: rejections),
             readiness: readiness, process: process)
-        inquiries = RemoteInquiries(
-            writer: store.writer, sources: sources,
-            responder: InquiryResponder(writer: store.writer, fleet: fleet, process: process))
         shards = ShardService(
             store: store.reader, sources: sources,
             handOver: HandOverReceiver(
                 store: store.reader, engine: engine, departure: departureState))
+        departure = Departure(
+            storage: storage, writer: store.writer, directory: configuration.directory,
+            engine: engine, shards: shards, state: departureState, lifecycle: lifecycle,
+            clock: clock)
+        inquiries = RemoteInquiries(
+            writer: store.writer, sources: sources,
+            responder: InquiryResponder(
+                writer: store.writer, fleet: fleet, process: process, departure: departure))
         activity = ActivityService(
             log: activityLog, store: store.reader, engine: engine, directory: directory,
             logger: logger, clock: clock)

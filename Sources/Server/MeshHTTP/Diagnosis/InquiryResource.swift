@@ -6,7 +6,7 @@ internal import MeshHTTPServer
 internal import MeshReplication
 internal import NIOHTTP1
 
-/// The routes by which the centre examines and restarts another server.
+/// The routes by which the centre examines, restarts and dismisses another server.
 struct InquiryResource: Sendable {
     let remote: RemoteInquiries
 
@@ -22,7 +22,14 @@ struct InquiryResource: Sendable {
     }
 
     func restart(_ call: Call) async throws -> Response {
-        let reply: RemoteInquiries.Reply = try await remote.restart(try call.subject())
+        let reply: RemoteInquiries.Reply = try await remote.order(.restart, to: try call.subject())
+        return reply.status == 200 ? Response(status: .accepted) : Response(relaying: reply)
+    }
+
+    func dismiss(_ call: Call) async throws -> Response {
+        guard let signature = call.request.parameter("signature"), signature.utf8.count == 128
+        else { throw Problem(.badQuery, "signature must be 128 hexadecimal digits") }
+        let reply = try await remote.order(.leave, subject: signature, to: try call.subject())
         return reply.status == 200 ? Response(status: .accepted) : Response(relaying: reply)
     }
 
@@ -72,6 +79,17 @@ struct InquiryResource: Sendable {
             permission: .operatorGrant(.write), placement: .serverOrCentral,
             responses: [.status(202, "The server will restart.")],
             handler: .task { try await $0.inquiries.restart($1) }),
+        Route(
+            .POST, "/v1/departures/\(rest: .server)",
+            summary: "Order a server to hand over its records and leave the mesh.",
+            permission: .operatorGrant(.write), placement: .serverOrCentral,
+            parameters: [
+                .query(
+                    "signature", "A revoke key's signature of the server's ID.",
+                    schema: .string(matching: "[0-9a-f]{128}"))
+            ],
+            responses: [.status(202, "The server will try to leave.")],
+            handler: .task { try await $0.inquiries.dismiss($1) }),
     ]
 
     private static let wholeNumber: Schema = .string(matching: "[0-9]{1,19}")

@@ -83,6 +83,23 @@ def test_closing_a_site_succeeds_after_all_its_servers_left(centre):
     assert centre.states("till") == ["left"]
 
 
+def test_closing_a_running_shop_brings_its_last_orders_to_the_centre(centre):
+    centre.namespace("orders", audience="site", writers="site")
+    gateway = centre.add("a", "s1")
+    shop = [gateway, gateway.add("b", "s1")]
+    centre.wait_for_healthy_sites(2)
+    for server in shop:
+        eventually(lambda server=server: server.put("orders/first").status in (200, 201), "the namespace")
+    assert centre.admin("POST", f"/v1/departures/s1/b?signature={'0' * 128}").status == 403
+    orders = [f"orders/{number}" for number in range(40)]
+    for number, order in enumerate(orders):
+        assert shop[number % 2].put(order).status == 201
+    assert "s1 is closed" in centre.ctl("site", "close", "s1", "--keys=keys", "--confirm=s1").stderr
+    assert [order for order in orders if centre.get(f"{order}?site=s1").status != 200] == []
+    assert centre.states("a") + centre.states("b") == ["left", "left"]
+    assert [server.process.wait(60) for server in shop] == [ExitCode.SUCCESS] * 2
+
+
 def test_the_only_replica_cannot_leave(centre):
     assert "leaving could lose records" in refusal(centre.attempt("leave"))
     assert centre.admin("GET", "/v1/status").status == 200
@@ -158,14 +175,14 @@ def test_a_file_carries_a_revocation_to_an_offline_site(sandbox, centre, one, tw
     refusal(two.attempt("trust", "import", file))
 
 
-def test_a_site_can_be_closed_only_when_its_servers_are_gone(centre):
+def test_closing_an_offline_site_revokes_its_servers(centre):
     def close(site, confirmation):
         return centre.attempt("site", "close", site, "--keys=keys", "--confirm", confirmation)
 
     till = centre.add("till", "s1")
     centre.wait_for_healthy_sites(2)
     refusal(close("s9", "s9"), ExitCode.NOT_FOUND)
-    assert "s1/till is still reachable" in refusal(close("s1", "s1"))
+    assert "nothing was done" in refusal(close("s1", "s2"))
     till.kill()
     centre.wait_for_output("sites", "dark")
     # The centre has no write of the site, which suggests that the operator asked the wrong server.

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import MeshAPI
+import MeshClient
+import MeshCore
+import MeshCrypto
+
+/// Makes the running servers of a site leave the mesh, one at a time.
+///
+/// A server leaves only once a peer that stays is proven to hold all its records. For the last
+/// server of a site, that peer can only be the centre.
+struct SiteShutdown {
+    /// A handover takes up to 15 s, and the news of it may have to cross a slow WAN.
+    private static let timeout: Duration = .seconds(40)
+
+    let site: String
+    let client: NodeClient
+
+    /// The servers that have neither left nor been revoked.
+    func members() async throws -> [PeerView] {
+        let known: [PeerView] = try await client.peers(site: site).peers.filter { $0.site == site }
+        guard !known.isEmpty else {
+            throw Failure("site '\(site)' has no servers (run: meshctl sites --all)", code: 4)
+        }
+        return known.filter(\.state.isMember)
+    }
+
+    /// Throws unless the site has no members afterwards.
+    func run(_ servers: [PeerView], folder: KeyDirectory, consent: Consent) async throws {
+        let running: [PeerView] = servers.filter { $0.state != .away }
+        let (key, mesh) = try folder.revokeKey()
+        try review(running)
+        try consent.require(site, to: "close it")
+        // The gateway goes last, because it relays the orders and the records of the others.
+        let isRelayed: (PeerView) -> Bool = { $0.path.hasPrefix("via") }
+        for server in running.filter(isRelayed) + running.filter({ !isRelayed($0) }) {
+            let signature: Signature = key.sign(Array(server.id.utf8), for: .departure, in: mesh)
+            try await dismiss(server, signature: Hex.encode(signature.bytes))
+        }
+        if let server = try await members().first {
+            throw waiting(
+                for: server,
+                "it may hold unsent records. Repeat this command when it is reachable; before that, the command revokes it"
+            )
+        }
+    }
+
+    private func review(_ running: [PeerView]) throws {
+        for server in running {
+            let name: String = "\(site)/\(server.node)"
+            let version: [Int]? = server.version?.split(separator: ".").compactMap { Int($0) }
+            if server.role == "central" || version?.lexicographicallyPrecedes([0, 5]) == true {
+                throw Failure(
+                    "\(name) is still reachable, and is central or older than 0.5.0; run 'meshctl leave' on it first, so that it hands off its data"
+                )
+            }
+            Console.line("\(name): running; it will hand over its records and stop for good")
+        }
+    }
+
+    private func dismiss(_ server: PeerView, signature: String) async throws {
+        do {
+            try await client.explainingOldVersion(since: [0, 5]) {
+                try await client.dismiss(server.id, signature: signature)
+            }
+        } catch let problem as Problem where problem.code == ErrorCode.unanswered.rawValue {
+            throw waiting(for: server, problem.detail)
+        }
+        let deadline: ContinuousClock.Instant = .now + Self.timeout
+        while try await members().contains(where: { $0.id == server.id }) {
+            guard ContinuousClock.now < deadline else {
+                throw waiting(
+                    for: server,
+                    "it has not confirmed that it left (run: meshctl ask \(site)/\(server.node) logs)"
+                )
+            }
+            try await Task.sleep(for: .milliseconds(500))
+        }
+        Console.line("\(site)/\(server.node): left")
+    }
+
+    private func waiting(for server: PeerView, _ reason: String) -> Failure {
+        Failure("\(site) is not closed; waiting for \(site)/\(server.node): \(reason)", code: 2)
+    }
+}
