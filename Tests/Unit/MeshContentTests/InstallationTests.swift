@@ -59,6 +59,21 @@ import Testing
         }
     }
 
+    @Test func `takes only the listed releases of retired publish keys`() throws {
+        let old: RootDocument = channel.mesh.root
+        let kept: SignedRelease = channel.sign(release(6))
+        let mark = SignedRelease.retirementMark(
+            of: UpgradeGate.channel, epoch: kept.delegation.epoch)
+        let rotated: RootDocument = try old.next(
+            created: 1, threshold: old.current.threshold, roots: old.current.rootKeys,
+            enrol: old.enrolKeys, revoke: old.revokeKeys,
+            allowlist: Allowlist([mark, kept.allowlistEntry]), signers: channel.mesh.roots)
+        #expect(try verify(kept, root: rotated) == kept.release)
+        #expect(throws: Installation.Refusal.retiredKeys) {
+            try verify(channel.sign(release(8)), root: rotated)
+        }
+    }
+
     @Test func `refuses keys that a root rotation has dropped`() throws {
         let old: RootDocument = channel.mesh.root
         let key: SigningKey = TestMesh.key(77, 7)

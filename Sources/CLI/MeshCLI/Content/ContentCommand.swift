@@ -275,8 +275,9 @@ struct Rotate: KeyedCommand {
     static let configuration = CommandConfiguration(
         commandName: "rotate", abstract: "Create new publish keys for a channel.",
         discussion: """
-            Needs the mesh's root keys. The new keys take effect with the next release, which \
-            outranks every release signed with the old keys.
+            Needs the mesh's root keys and a central server. A new version of the root document \
+            retires the old keys at once, and each server restarts briefly to apply it. Existing \
+            releases and their rollouts are not affected.
 
             Example:
               meshctl content rotate signage --keys keys
@@ -296,19 +297,18 @@ struct Rotate: KeyedCommand {
 
     func run() async throws {
         let folder = try keys.folder(for: connection)
-        let fleet = try await FleetDelegations(
-            of: [channel], at: connection.client(), root: folder.root())
-        let known = max(
-            fleet.delegations.map(\.epoch).max() ?? 0, try folder.delegation(channel)?.epoch ?? 0)
-        guard known < .max else {
-            throw Failure("channel '\(channel)' has used all key epochs; publish to a new channel")
-        }
+        let rotation = try await PublishKeyRotation(
+            of: channel, in: folder, at: connection.client())
+        let known: UInt32 = rotation.epochs[channel] ?? 0
         let delegation = try folder.makeDelegation(
             channel, epoch: known + 1, publishers: publishers, threshold: threshold ?? publishers)
         Console.line("\(channel) epoch \(delegation.epoch)")
         // A shard that is down or stolen must not be able to prevent the rotation.
-        if let gap = fleet.gaps.first {
-            throw Failure("\(gap). Rotate again if a later epoch is in use there", code: 2)
+        let warning: String = "the old keys stay valid until the next release or rotation"
+        if let gap = rotation.gaps.first { throw Failure("\(gap), so \(warning)", code: 2) }
+        guard known > 0 else { return }
+        if let obstacle = try await rotation.retireKeys(in: folder, at: connection) {
+            Console.report("! \(warning): \(obstacle)")
         }
     }
 }

@@ -14,12 +14,20 @@ struct FleetDelegations {
     private(set) var delegations: [PublisherDelegation] = []
     /// The reasons why the result may be incomplete.
     private(set) var gaps: [String] = []
+    /// Every release, by `CHANNEL NUMBER`; empty unless `fetchesReleases`.
+    private(set) var releases: [String: SignedRelease] = [:]
+    private var listedReleases: Set<String> = []
+    private let fetchesReleases: Bool
     private var releasesSeen: [String: Set<String>] = [:]
     private let channels: [String]?
     private let root: RootDocument
 
     /// - Parameter channels: nil for all.
-    init(of channels: [String]? = nil, at client: NodeClient, root: RootDocument) async throws {
+    init(
+        of channels: [String]? = nil, at client: NodeClient, root: RootDocument,
+        fetchesReleases: Bool = false
+    ) async throws {
+        self.fetchesReleases = fetchesReleases
         (self.channels, self.root) = (channels, root)
         let shards: PartitionClients
         do { shards = try await PartitionClients(allowingGaps: client) } catch let problem
@@ -41,10 +49,27 @@ struct FleetDelegations {
         }
     }
 
+    /// The releases that a shard lists and none has returned.
+    var unfetched: [String] { listedReleases.subtracting(releases.keys).sorted() }
+
     static func reason(_ error: any Error, at shard: String) -> String {
         (error as? Problem)?.status == 403
             ? "partition \(shard) does not answer for its content here; upgrade it, or run this there"
             : "cannot reach the content of partition \(shard): \(Failure.message(of: error))"
+    }
+
+    private mutating func fetchReleases(of listing: ChannelView, from client: NodeClient)
+        async throws
+    {
+        for number in listing.releases.map(\.release) {
+            let name: String = "\(listing.channel) \(number)"
+            listedReleases.insert(name)
+            guard releases[name] == nil,
+                let bytes = try await client.release(number, of: listing.channel)
+            else { continue }
+            let signed: SignedRelease = try Publication.verified(bytes, of: listing.channel, root)
+            releases[name] = signed
+        }
     }
 
     private mutating func read(_ client: NodeClient, isConnectedShard: Bool) async throws {
@@ -52,6 +77,9 @@ struct FleetDelegations {
         gaps += view.missing?.map(\.message) ?? []
         let listed: [String: [ChannelView]] = Dictionary(grouping: view.channels, by: \.channel)
         for channel in channels ?? listed.keys.sorted() {
+            if fetchesReleases, let listing = listed[channel]?.first {
+                try await fetchReleases(of: listing, from: client)
+            }
             let unseen: Set<String> = Set(listed[channel]?.first?.releases.map(\.release) ?? [])
                 .subtracting(releasesSeen[channel] ?? [])
             guard isConnectedShard || !unseen.isEmpty else { continue }

@@ -25,6 +25,14 @@ struct FleetMemory {
         }
     }
 
+    /// The sites that have a declared server.
+    var sites: Set<String> { Set(declared("server").map { String($0.prefix { $0 != "/" }) }) }
+
+    /// The declared things of one kind, such as `channel`.
+    func declared(_ kind: String) -> [String] {
+        names.filter { $0.hasPrefix(kind + " ") }.map { String($0.dropFirst(kind.count + 1)) }
+    }
+
     /// Whether a revision has issued a server's ticket, or is issuing it from another origin.
     func hasIssuedTicket(of server: String, askedBy origin: String) -> Bool {
         let name: String = "server \(server)"

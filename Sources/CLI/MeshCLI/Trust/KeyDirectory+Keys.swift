@@ -12,6 +12,11 @@ import MeshTrust
 extension KeyDirectory {
     /// The root document, with its allowlist of the signatures by retired keys that remain valid.
     func root() throws -> RootDocument {
+        guard hasFile("root") else {
+            throw Failure(
+                "\(path)/root is missing or cannot be read; if the root keys are there, run 'meshctl keys refresh'"
+            )
+        }
         do {
             let root = try RootDocument(decoding: try read("root"))
             guard let name = root.allowlistFile else { return root }
@@ -35,19 +40,23 @@ extension KeyDirectory {
     /// The initial mesh secret (the pre-shared key of the link handshake) and its rotations.
     func secrets(of root: RootDocument) throws -> MeshSecrets {
         var reader = WireReader(try readSecret("mesh.secret"))
-        var changes: [SecretDocument] = []
         do {
             let first = MeshSecret(epoch: try reader.u32(), value: try reader.bytes32())
             try reader.finish()
-            if hasFile(SecretHistory.file) {
-                changes = try SecretHistory.changes(in: readSecret(SecretHistory.file), root: root)
-            }
-            return MeshSecrets(first, changes: changes)
+            return MeshSecrets(first, changes: try secretChanges(of: root))
+        } catch is WireError {
+            throw Failure("\(path)/mesh.secret is corrupt; restore it from a backup")
+        }
+    }
+
+    func secretChanges(of root: RootDocument) throws -> [SecretDocument] {
+        guard hasFile(SecretHistory.file) else { return [] }
+        do {
+            return try SecretHistory.changes(in: readSecret(SecretHistory.file), root: root)
         } catch let error as TrustError {
             throw Failure("\(path)/secrets: \(error)")
         } catch is WireError {
-            throw Failure(
-                "\(path)/mesh.secret or \(path)/secrets is corrupt; restore it from a backup")
+            throw Failure("\(path)/secrets is corrupt; restore it from a backup")
         }
     }
 

@@ -73,7 +73,7 @@ struct KeysCommand: AsyncParsableCommand {
 extension KeysCommand {
     struct Rotate: KeyedCommand {
         static let configuration = CommandConfiguration(
-            commandName: "rotate", abstract: "Replace one of the mesh's keys.",
+            commandName: "rotate", abstract: "Replace one or all of the mesh's keys.",
             discussion: """
                 Signs the next version of the root document, writes it to the key directory and \
                 sends it to the connected server, which replicates it. Each server restarts \
@@ -95,8 +95,10 @@ extension KeysCommand {
                 documents, so it is refused while any server may run one.
 
                 Roles:
-                  enrol   Signs tickets and policies. Rotate it if the operator's
-                          computer is stolen.
+                  all     Everything but the root keys: enrol, revoke, secret, the
+                          publish keys and the TLS authority. Rotate them if the key
+                          directory is stolen or lost. Needs the admin socket.
+                  enrol   Signs tickets, policies and settings.
                   revoke  Signs revocations.
                   root    Signs the root document. Rotate it if one root key is lost
                           and enough others remain.
@@ -105,14 +107,16 @@ extension KeysCommand {
                           The last eight secrets are accepted, so an offline site can
                           catch up; a stolen one stops working after eight rotations.
 
-                To rotate publish keys, use 'meshctl content rotate'.
+                To rotate one channel's publish keys, use 'meshctl content rotate'.
 
                 Example:
                   meshctl keys rotate enrol --dry-run
                 """)
 
         enum Role: String, ExpressibleByArgument, CaseIterable {
-            case enrol, revoke, root, secret
+            case enrol, revoke, root, secret, all
+
+            func covers(_ other: Role) -> Bool { self == other || (self == .all && other != .root) }
         }
 
         @Argument(help: "The key to rotate.") var role: Role
@@ -139,8 +143,9 @@ extension KeysCommand {
         var keyUse: KeyUse? { .rotation }
 
         func validate() throws {
-            guard afterEpoch == nil || role == .secret else {
-                throw ValidationError("--after-epoch applies only to 'rotate secret'")
+            guard afterEpoch == nil || role.covers(.secret) else {
+                throw ValidationError(
+                    "--after-epoch applies only to 'rotate secret' and 'rotate all'")
             }
         }
 
@@ -148,13 +153,23 @@ extension KeysCommand {
             let folder = try keys.folder(for: connection)
             let root = try folder.root()
             let client = try connection.client()
-            if role == .secret { return try await changeSecret(folder, root, client: client) }
+            var served: UInt32 = 0
+            if role.covers(.secret) { served = try await secretEpoch(folder, root, client: client) }
+            if role == .secret {
+                if dryRun {
+                    let own: UInt32 = try SecretHistory(folder, root: root).secrets.newest.epoch
+                    return Console.line("the mesh secret is at epoch \(max(own, served))")
+                }
+                try consent.require(root.name, to: "rotate the mesh secret")
+                return try await changeSecret(folder, root, after: served, client: client)
+            }
             var plan = try await makePlan(client, folder, root: root)
             try await review(plan, at: client)
             if dryRun { return }
             let signers = try folder.rootKeys(of: root, for: "a new root document")
             while true {
-                try consent.require(root.name, to: "retire the \(role.rawValue) key")
+                let subject: String = role == .all ? "these keys" : "the \(role.rawValue) key"
+                try consent.require(root.name, to: "retire \(subject)")
                 // Documents that arrived while the prompt was waiting need confirmation too.
                 let latest = try await makePlan(client, folder, root: root)
                 if latest.allowlist == plan.allowlist { break }
@@ -167,10 +182,14 @@ extension KeysCommand {
             }
             let next = try successor(
                 of: root, keeping: plan.allowlist, signers: signers, in: folder)
+            try plan.publishKeys?.createKeys(in: folder)
             try folder.write(next)
             Console.report(
                 "wrote version \(next.version) of the root document to \(folder.path)/root")
             try await install(next, from: folder, at: client)
+            guard role == .all else { return }
+            try TLSAuthority.replace(in: folder, fleet: plan.fleet)
+            try await changeSecret(folder, next, after: served, client: client)
         }
 
         /// Sends a new version. If another came first, the key directory takes that one instead.
@@ -207,15 +226,16 @@ extension KeysCommand {
             return plan
         }
 
-        private func changeSecret(
+        /// Returns the server's epoch, after checking that a new secret can follow it.
+        private func secretEpoch(
             _ folder: KeyDirectory, _ root: RootDocument, client: NodeClient
-        ) async throws {
+        ) async throws -> UInt32 {
             if !dryRun, try await !connection.reachesAdminSocket(client) {
                 throw Failure(
                     "the mesh secret can be sent only over the admin socket; use --socket or --data instead of a URL"
                 )
             }
-            var history = try SecretHistory(folder, root: root)
+            let history = try SecretHistory(folder, root: root)
             let own: UInt32 = history.secrets.newest.epoch
             let served: UInt32 = try await client.minimalRoot().secretEpoch
             if let afterEpoch, afterEpoch != served {
@@ -231,8 +251,13 @@ extension KeysCommand {
                     "! \(SecretHistory.problem(in: folder.path, epoch: own, served: served)). The new secret will follow the server's"
                 )
             }
-            if dryRun { return Console.line("the mesh secret is at epoch \(max(own, served))") }
-            try consent.require(root.name, to: "rotate the mesh secret")
+            return served
+        }
+
+        private func changeSecret(
+            _ folder: KeyDirectory, _ root: RootDocument, after served: UInt32, client: NodeClient
+        ) async throws {
+            var history = try SecretHistory(folder, root: root)
             let change: SecretDocument = try history.rotate(after: served)
             let epoch: UInt32 = change.secret.epoch
             try history.save()
@@ -264,11 +289,9 @@ extension KeysCommand.Rotate {
             try folder.writeSecret(key.seed.array, name)
             return key
         }
-        switch role {
-        case .secret: preconditionFailure("the secret is not a key of the root document")
-        case .enrol: enrol = [try make("enrol-\(number).key").publicKey.id]
-        case .revoke: revoke = [try make("revoke-\(number).key").publicKey.id]
-        case .root:
+        if role.covers(.enrol) { enrol = [try make("enrol-\(number).key").publicKey.id] }
+        if role.covers(.revoke) { revoke = [try make("revoke-\(number).key").publicKey.id] }
+        if role == .root {
             let new = try roots.indices.map { try make("root-\(number)-\($0 + 1).key") }
             roots = new.map(\.publicKey.id)
             signers += new

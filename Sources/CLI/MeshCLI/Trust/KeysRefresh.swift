@@ -10,12 +10,13 @@ import MeshTrust
 
 struct KeysRefresh: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "refresh", abstract: "Update an old copy of the key directory from the mesh.",
+        commandName: "refresh", abstract: "Update or rebuild a key directory from the mesh.",
         discussion: """
             Fetches the root document, the mesh secret and the tickets of enrolled servers, and \
             verifies each against the directory's own root keys. Run this against a central \
             server. No route reveals the mesh secret, so it is read from the server's data \
-            directory, which works only on that host.
+            directory, which works only on that host. Two of three root keys are enough to start \
+            from; 'meshctl keys rotate all' then replaces the other keys.
 
             'keys rotate enrol' keeps every server whose ticket is recorded. A stolen enrol key \
             signs valid tickets too, so only those that an earlier rotation has kept are recorded \
@@ -40,17 +41,69 @@ struct KeysRefresh: AsyncParsableCommand {
     func run() async throws {
         let (folder, client) = (try keys.folder(for: connection), try connection.client())
         let view: RootView = try await client.root()
+        if !folder.hasFile("root") { try adoptRoot(in: folder, from: view) }
         let root: RootDocument = try refreshRoot(in: folder, from: view)
         var problems: [String] = try missingKeys(in: folder, root: root)
         problems += try await missingPublishKeys(in: folder, root: root, client)
-        // A directory without the secret, such as one that only revokes, issues no tickets.
-        if folder.hasFile("mesh.secret") {
+        let hasEnrolKey: Bool = try !folder.keyFileNames(of: "enrol").isEmpty
+        let hasRootKeys: Bool = try !folder.keyFiles(startingWith: "root-").isEmpty
+        var absent: [String] = []
+        // Any other directory, such as one that only revokes, issues no tickets.
+        if hasEnrolKey || hasRootKeys || folder.hasFile("mesh.secret") {
             problems += try refreshSecrets(in: folder, root: root, serverEpoch: view.secretEpoch)
             problems += try await refreshTickets(in: folder, root: root, client)
+            do { absent = try await refreshFleet(in: folder, root: root, client) } catch {
+                absent = ["cannot compare the sites and channels: \(Failure.message(of: error))"]
+            }
         }
-        for problem in problems { Console.line("! \(problem)") }
+        if hasRootKeys, !hasEnrolKey {
+            problems.append(
+                "the enrol key is missing, and a private key cannot be fetched: copy it from a backup, or run 'meshctl keys rotate all'"
+            )
+        }
+        for problem in absent + problems { Console.line("! \(problem)") }
         guard problems.isEmpty else { throw Failure("\(folder.path) is still outdated", code: 2) }
-        Console.report("\(folder.path) is up to date with the connected server")
+        Console.report(
+            absent.isEmpty
+                ? "\(folder.path) is up to date with the connected server"
+                : "\(folder.path) is refreshed, but incomplete")
+    }
+
+    /// Records the declared sites for later tickets, and reports keys that the directory never had.
+    private func refreshFleet(
+        in folder: KeyDirectory, root: RootDocument, _ client: NodeClient
+    ) async throws -> [String] {
+        let fleet: FleetState = try await FleetOverview.state(at: client, root: root)
+        let memory = FleetMemory(fleet)
+        var declared = try DeclaredSites(in: folder, merging: fleet)
+        try declared.record(memory.sites, in: folder)
+        var absent: [String] = try folder.keyFileNames(of: "revoke").isEmpty ? ["revoke.key"] : []
+        if !memory.sites.isEmpty {
+            absent += ["tls.key", "tls.crt"].filter { !folder.hasFile($0) }
+        }
+        let published: [String] = try await client.acceptingPartial.content().channels.map(
+            \.channel)
+        for channel in Set(published + memory.declared("channel")).sorted()
+        where try folder.keyFiles(startingWith: "publish-\(channel)-").isEmpty {
+            absent.append("publish-\(channel)-*.key")
+        }
+        guard !absent.isEmpty else { return [] }
+        return ["not in \(folder.path), and not in the mesh: \(absent.joined(separator: ", "))"]
+    }
+
+    /// Takes the server's root document if it cannot have been signed without a key at hand.
+    private func adoptRoot(in folder: KeyDirectory, from view: RootView) throws {
+        guard let served = RootComparison.verified(view, mesh: nil), served.hasAllowlist else {
+            throw Failure("the server's root document is incomplete or invalid; use another server")
+        }
+        let own: [Bytes32] = try folder.signingKeys("root-").map(\.publicKey.id)
+        let others: Set<Bytes32> = Set(served.current.rootKeys).subtracting(own)
+        guard others.count < Int(served.current.threshold) else {
+            throw Failure(
+                "\(folder.path) has no root document, and too few root keys of '\(served.name)' to verify the server's; copy more root-*.key there"
+            )
+        }
+        try folder.write(served)
     }
 
     private func refreshRoot(in folder: KeyDirectory, from view: RootView) throws -> RootDocument {
@@ -126,6 +179,9 @@ struct KeysRefresh: AsyncParsableCommand {
         }
         if history.secrets != old { try history.save() }
         let epoch: UInt32 = history.secrets.newest.epoch
+        guard folder.hasFile("mesh.secret") else {
+            return ["the mesh secret is missing: run 'meshctl keys rotate secret' or 'rotate all'"]
+        }
         Console.line(
             "secret:   epoch \(epoch)"
                 + (epoch == old.newest.epoch ? "" : " (was \(old.newest.epoch))"))

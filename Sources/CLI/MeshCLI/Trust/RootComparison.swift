@@ -35,7 +35,7 @@ enum RootComparison {
     }
 
     /// Decodes and verifies the server's document. A new server may not have its allowlist yet.
-    private static func verified(_ view: RootView, mesh: MeshID) -> RootDocument? {
+    static func verified(_ view: RootView, mesh: MeshID?) -> RootDocument? {
         var reader = WireReader(Hex.decode(view.document) ?? [])
         guard let chain = try? reader.long("root document", limit: RootDocument.chainBytesMax),
             let list = try? reader.long("retained signatures", limit: Allowlist.countMax * 32),

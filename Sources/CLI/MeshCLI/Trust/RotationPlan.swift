@@ -33,6 +33,9 @@ struct RotationPlan {
     let (inclusions, exclusions): (Set<String>, Set<String>)
 
     private(set) var allowlist: Set<Digest>
+    /// Nil unless the rotation covers the publish keys.
+    private(set) var publishKeys: PublishKeyRotation?
+    private(set) var fleet: FleetState = FleetState()
     private var kept: [String: Set<Line>] = [:]
     private var dropped: [String: Set<Line>] = [:]
     private var notes: [String] = []
@@ -50,15 +53,16 @@ struct RotationPlan {
     }
 
     var usageError: String? {
-        if role != .enrol, !inclusions.isEmpty { return "--include applies only to 'rotate enrol'" }
+        if !role.covers(.enrol), !inclusions.isEmpty {
+            return "--include applies only to 'rotate enrol' and 'rotate all'"
+        }
         let unknown = exclusions.subtracting(matchedExclusions)
         return unknown.sorted().first.map { "--exclude: no listed entry starts with \($0)" }
     }
 
     /// Fetches the documents that the key has signed, and ignores those that fail verification.
     mutating func collect(_ client: NodeClient, _ folder: KeyDirectory) async throws {
-        switch role {
-        case .enrol:
+        if role.covers(.enrol) {
             let shards = try await PartitionClients(client)
             try await collectServers(shards, folder)
             try await collectPolicies(client)
@@ -67,9 +71,12 @@ struct RotationPlan {
                     "erasures", erasure.body, context: .erasure,
                     text: "\(erasure.scope), \(Console.date(erasure.before)): \(erasure.id)")
             }
-            keepChanges(of: try await FleetOverview.state(at: shards.home, root: root))
+            fleet = try await FleetOverview.state(at: shards.home, root: root)
+            keepChanges(of: fleet)
             try await collectSecrets(client, folder)
-        case .revoke:
+            if role == .all { try await collectReleases(client, folder) }
+        }
+        if role.covers(.revoke) {
             for view in try await client.revocations().revocations {
                 guard let bytes = Hex.decode(view.document),
                     let revocation = try? Revocation(decoding: bytes, root: root),
@@ -81,9 +88,29 @@ struct RotationPlan {
                         "\(view.site ?? "-")/\(view.node), \(Console.date(view.createdMs)): \(view.reason)"
                 )
             }
-        case .root: try await collectDelegations(client, folder)
-        case .secret: break
         }
+        if role == .root { try await collectDelegations(client, folder) }
+    }
+
+    private mutating func collectReleases(_ client: NodeClient, _ folder: KeyDirectory) async throws
+    {
+        let declared: [String] = FleetMemory(fleet).declared("channel")
+        let rotation = try await PublishKeyRotation(
+            of: nil, unpublished: declared + [UpgradeGate.channel], in: folder, at: client)
+        if let gap = rotation.gaps.first { throw Failure("\(gap); nothing was done") }
+        allowlist.formUnion(rotation.marks)
+        // A pre-signed rollback follows its release, so its own line decides if it is published.
+        for signed in rotation.releases.sorted(by: { $0.release.number < $1.release.number }) {
+            let release: Release = signed.release
+            let date: String = Console.date(release.created)
+            keep(
+                "releases", signed.body, context: .release,
+                text: "\(release.channel) \(release.number), \(date): \(release.message)")
+            if let rollback = signed.rollback {
+                link(rollback.allowlistEntry, to: signed.allowlistEntry)
+            }
+        }
+        publishKeys = rotation
     }
 
     /// A site may have written to a group's data and then left the group. The change that added the
@@ -135,7 +162,7 @@ struct RotationPlan {
                 )
             }
             if let approval = certificate.approval {
-                linkApproval(Allowlist.entry(of: approval.body, for: .approval), to: document)
+                link(Allowlist.entry(of: approval.body, for: .approval), to: document)
             }
         }
         try classifyTickets(unused, included: included, approvals: ApprovalLog(folder: folder))
@@ -160,7 +187,7 @@ struct RotationPlan {
             }
             classify(
                 Self.ticketsHeading, document, name: entry.id, text: entry.name, isKept: isKept)
-            for approval in approvals[document] ?? [] { linkApproval(approval, to: document) }
+            for approval in approvals[document] ?? [] { link(approval, to: document) }
         }
         guard dropped[Self.ticketsHeading] != nil else { return }
         notes.append(
@@ -168,12 +195,12 @@ struct RotationPlan {
         )
     }
 
-    /// An operator signs an `approval` to admit a server. Keeps `approval` only with `ticket`.
-    private mutating func linkApproval(_ approval: Digest, to ticket: Digest) {
-        if allowlist.contains(ticket) {
-            allowlist.insert(approval)
+    /// Keeps an approval only with its ticket, and a pre-signed rollback only with its release.
+    private mutating func link(_ dependent: Digest, to document: Digest) {
+        if allowlist.contains(document) {
+            allowlist.insert(dependent)
         } else {
-            allowlist.remove(approval)
+            allowlist.remove(dependent)
         }
     }
 

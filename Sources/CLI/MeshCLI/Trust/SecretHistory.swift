@@ -17,7 +17,13 @@ struct SecretHistory {
 
     init(_ folder: KeyDirectory, root: RootDocument) throws {
         (self.folder, self.root) = (folder, root)
-        secrets = try folder.secrets(of: root)
+        if folder.hasFile("mesh.secret") {
+            secrets = try folder.secrets(of: root)
+        } else {
+            // A random value stands in for a lost first secret, because links use the newest.
+            let first = MeshSecret(epoch: 1, value: try KeyDirectory.randomBytes32())
+            secrets = MeshSecrets(first, changes: try folder.secretChanges(of: root))
+        }
     }
 
     static func problem(in path: String, epoch: UInt32, served: UInt32) -> String {
@@ -91,5 +97,10 @@ struct SecretHistory {
         var writer = WireWriter()
         for change in secrets.changes { writer.medium(change.encoded) }
         try folder.writeSecret(writer.bytes, Self.file)
+        guard !folder.hasFile("mesh.secret"), !secrets.changes.isEmpty else { return }
+        var first = WireWriter()
+        first.u32(secrets.first.epoch)
+        first.append(secrets.first.value)
+        try folder.writeSecret(first.bytes, "mesh.secret")
     }
 }

@@ -17,8 +17,10 @@ struct TLSAuthority {
 
     /// Opens the authority in a key directory, and creates it on first use.
     ///
-    /// - Parameter constraints: what a new authority may certify. By default, that is everything.
-    init(_ folder: KeyDirectory, constraints: NameSet = NameSet()) throws {
+    /// - Parameters:
+    ///   - constraints: what a new authority may certify. By default, that is everything.
+    ///   - suffix: distinguishes a new authority's name from that of its predecessor.
+    init(_ folder: KeyDirectory, constraints: NameSet = NameSet(), suffix: String = "") throws {
         self.folder = folder
         // Reading the root document fails for a mistyped path, before any key is written there.
         let mesh: String = try folder.root().name
@@ -30,9 +32,36 @@ struct TLSAuthority {
         if let name = try folder.encryptedKeyName() { _ = try folder.readSecret(name) }
         let key = try Self.newKey()
         let certificate = try Self.makeCertificate(
-            for: "Holdfast CA for \(mesh)", days: Self.days, key: key, .authority(constraints))
+            for: "Holdfast CA for \(mesh)\(suffix)", days: Self.days, key: key,
+            .authority(constraints))
         try folder.write(certificate, "tls.crt")
         try folder.writeSecret(key, "tls.key")
+    }
+
+    /// Creates another authority for the same domains, if the mesh uses one. The old one moves to a
+    /// subdirectory, from which it can renew the certificates that are not replaced yet.
+    static func replace(in folder: KeyDirectory, fleet: FleetState) throws {
+        let files: [String] = ["tls.key", "tls.crt"].filter(folder.hasFile)
+        let sites: Set<String> = FleetMemory(fleet).sites
+        guard !files.isEmpty || !sites.isEmpty else { return }
+        let hosts: [String] = try sites.flatMap { (site: String) -> Set<String> in
+            try SiteNames(declared: fleet.declared("site", for: .site(site))).hosts.domains
+        }
+        var constraints: NameSet = try AuthorityPlan(domains: [], hosts: hosts).constraints
+        if CertificateSigner.isAvailable, folder.hasFile("tls.crt") {
+            constraints = try certificate(in: folder).profile.names.wellFormed
+        }
+        let version: UInt32 = try folder.root().version
+        let retired: String = "\(folder.path)/tls-retired-\(version)"
+        for file in files {
+            try FileManager.default.createPrivateDirectory(retired)
+            try KeyDirectory(retired).write(try folder.read(file), file)
+            try FileManager.default.removeItem(atPath: "\(folder.path)/\(file)")
+        }
+        _ = try TLSAuthority(folder, constraints: constraints, suffix: " \(version)")
+        Console.report(
+            "! created a new TLS authority. Devices accept the old one until you give them \(folder.path)/tls.crt, give each server a new certificate, and remove the old authority from them"
+        )
     }
 
     static func certificate(in folder: KeyDirectory) throws -> X509Certificate {

@@ -84,7 +84,7 @@ package struct Installation: Codable, Equatable, Sendable {
             throw .invalid(error)
         }
         guard signed.release.channel == UpgradeGate.channel else { throw .otherChannel }
-        guard signed.delegation.isTrusted else { throw .retiredKeys }
+        guard signed.isTrusted(under: root) else { throw .retiredKeys }
         let floor: ReleaseNumber = last.flatMap { ReleaseNumber($0.release) } ?? .zero
         guard signed.release.number >= floor, signed.release.rollbackOf == 0 else { throw .replay }
         return signed.release
@@ -198,7 +198,7 @@ extension Installation.Refusal: CustomStringConvertible {
         switch self {
         case .invalid(let error): "the pinned keys do not verify the release: \(error)"
         case .otherChannel: "the release belongs to another channel"
-        case .retiredKeys: "retired root keys authorised the release"
+        case .retiredKeys: "retired keys signed or authorised the release"
         case .replay: "the release is a rollback, or older than one that the installer has seen"
         }
     }

@@ -110,7 +110,7 @@ struct ContentRecordReader {
                 let earliest: UInt64 = rollbackTimes[signed.release] ?? .max
                 rollbackTimes[signed.release] = min(earliest, record.stamp.milliseconds)
             }
-            return signed.delegation.isTrusted
+            return signed.isTrusted(under: store.identity.root)
                 ? .release(signed)
                 : .retired(channel: signed.release.channel, signed.release.number)
         case ContentSpecification.statusNamespace:

@@ -264,7 +264,8 @@ package struct ContentService: Sendable {
         guard let latest = try await latest(channel) else {
             throw MeshError(.unknownContent, "there is no channel '\(channel)'")
         }
-        guard let rollback = latest.rollback else {
+        guard let rollback = latest.rollback, rollback.isTrusted(under: queue.store.identity.root)
+        else {
             throw MeshError(
                 .releaseRefused,
                 "release \(latest.release.number) has no pre-signed rollback; name a release and pass the publish keys with --keys"
@@ -290,6 +291,12 @@ package struct ContentService: Sendable {
             throw MeshError(
                 .releaseRefused,
                 "the channel's publish keys were authorised by retired root keys; run 'meshctl content rotate' and publish again"
+            )
+        }
+        guard signed.isTrusted(under: queue.store.identity.root) else {
+            throw MeshError(
+                .releaseRefused,
+                "the publish keys of epoch \(signed.delegation.epoch) were retired; copy the channel's publish-* and charter-* files from the directory that rotated them"
             )
         }
         return signed

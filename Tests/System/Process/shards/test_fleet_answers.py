@@ -230,7 +230,17 @@ class Partitioned(unittest.TestCase):
         # Another copy of the key directory knows the channel only from the fleet.
         shutil.copytree(self.fleet.mesh.keys, self.sandbox.path / "copy", ignore=shutil.ignore_patterns("*kiosk*"))
         self.assertIn("kiosk, epoch 1", self.p2.ctl("keys", "rotate", "root", "--keys=copy", "--dry-run").stdout)
-        self.assertEqual(self.p2.ctl("content", "rotate", "kiosk", "--keys=copy").stdout, "kiosk epoch 2\n")
+
+    def test_the_rotation_of_publish_keys_keeps_the_release_of_another_partition(self):
+        """The name makes it run last, because every server restarts."""
+        (self.sandbox.path / "board").mkdir()
+        (self.sandbox.path / "board/index.html").write_text("local")
+        self.p1.ctl("content", "publish", "board", "board", f"--to=site:{LOW}", "--keys=keys")
+        eventually(lambda: LOW in self.ctl("content", "status", "board").stdout, "the site's status")
+        shutil.copytree(self.fleet.mesh.keys, self.sandbox.path / "other", ignore=shutil.ignore_patterns("*board*"))
+        self.assertEqual(self.p2.ctl("content", "rotate", "board", "--keys=other").stdout, "board epoch 2\n")
+        eventually(lambda: self.p1.admin("GET", "/v1/root").json()["version"] == 2, "the rotation")
+        eventually(lambda: "1.2" in self.p1.ctl("content", "list", "board", check=False).stdout, "the release")
 
     def test_sql_is_refused_unless_one_partition_can_answer(self):
         for command in (["sql", TOTAL], ["sql", TOTAL, "--csv"], ["statement", "run", "total"]):

@@ -20,8 +20,11 @@ struct AuthorityPlan {
     let assumed: [String]
 
     init(for file: FleetFile) throws {
-        let stated = try NameSet(checking: Self.privateDomains + file.domains)
-        let all: [String] = file.sites.values.flatMap(\.hosts)
+        try self.init(domains: file.domains, hosts: file.sites.values.flatMap(\.hosts))
+    }
+
+    init(domains: [String], hosts all: [String]) throws {
+        let stated = try NameSet(checking: Self.privateDomains + domains)
         let hosts = try NameSet(checking: all.filter { !SubjectAltName.endsInNumber($0) })
         let outside: Set<String> = hosts.subtracting(hosts.permitted(by: stated)).domains
         assumed = Set(outside.map(Self.domain)).sorted()

@@ -1,0 +1,114 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The procedure of Keys.md for a stolen or lost key directory, and the rotation of one channel's keys."""
+
+import json
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+from harness import ExitCode, Server, eventually
+
+from ..fleet_file.test_fleet_file import fleet
+from ..upgrades.test_upgrades import package
+
+MANUAL = Path(__file__).parents[4] / "Sources/Documentation/Operations/Keys.md"
+SITES = {"hq": {"central": True, "servers": ["centre"]}, "york": {"servers": ["a"]}}
+LOG = {"audience": "site", "writers": "site", "merge": "log"}
+
+
+def file(*namespaces):
+    return json.dumps({"sites": SITES, "namespaces": dict.fromkeys(namespaces, LOG)})
+
+
+def publish(centre, page, keys="keys"):
+    (centre.sandbox.path / "web").mkdir(exist_ok=True)
+    (centre.sandbox.path / "web/index.html").write_text(page)
+    return centre.ctl("content", "publish", "web", "web", f"--keys={keys}", check=False)
+
+
+def wait_for_page(server, page):
+    eventually(lambda: server.http("GET", "/content/web/").body == page.encode(), page)
+
+
+def join(centre, name, keys):
+    server = Server(centre.sandbox, name)
+    server.ctl("ticket", "create", f"--site={name}", f"--node={name}", f"--out={name}.ticket", f"--keys={keys}")
+    server.ctl("join", f"{name}.ticket", f"--data={server.data}")
+    server.start("--mesh-seeds", centre.address)
+    return server
+
+
+@pytest.fixture
+def centre(sandbox, mesh):
+    """It has a fleet file, a TLS authority and content. The directory 'old' has all keys but the root keys."""
+    server = mesh.join("centre")
+    server.start()
+    fleet(server, "apply", file("orders"))
+    assert publish(server, "one").stdout == "web 1.2\n"
+    wait_for_page(server, "one")
+    shutil.copytree(mesh.keys, sandbox.path / "old", ignore=shutil.ignore_patterns("root-*"))
+    return server
+
+
+def follow_the_manual(centre):
+    paragraphs = MANUAL.read_text().partition("## A stolen key directory")[2].split("\n\n")
+    block = next(text for text in paragraphs if text.startswith("    meshctl"))
+    commands = [line.split()[1:] for line in block.splitlines()]
+    results = [centre.ctl(*command, "--confirm=test", check=False) for command in commands]
+    assert results[-1].returncode == ExitCode.SUCCESS, results[-1].stderr
+    return results
+
+
+def check_that_the_new_keys_work(centre):
+    assert "up to date" in centre.ctl("keys", "refresh").stderr
+    wait_for_page(centre, "one")
+    fleet(centre, "apply", file("orders", "stock"), "--confirm=test")
+    assert publish(centre, "two").stdout == "web 2.2\n"
+    assert centre.ctl("upgrade", "publish", package(centre.sandbox, "90.3")).stdout == "holdfast.upgrade 2.2\n"
+    wait_for_page(join(centre, "hull", "keys"), "two")
+    centre.ctl("replace", "hull/hull", "--confirm=hull", "--out=replacement")
+
+
+def test_the_old_directory_can_do_nothing_afterwards(sandbox, mesh, centre):
+    # The upgrade key exists, and has signed no release.
+    centre.ctl("content", "rotate", "holdfast.upgrade")
+    for path in mesh.keys.glob("*holdfast.upgrade*"):
+        shutil.copy(path, sandbox.path / "old")
+    follow_the_manual(centre)
+
+    assert "were retired" in publish(centre, "stolen", "old").stderr
+    upgrade = centre.ctl("upgrade", "publish", package(sandbox, "90.2"), "--keys=old", check=False)
+    assert "were retired" in upgrade.stderr
+    assert "retired" in fleet(centre, "apply", file("loot"), "--keys=old", status=ExitCode.ERROR).stderr
+    intruder = join(centre, "intruder", "old")
+    assert (mesh.keys / "tls.key").read_bytes() != (sandbox.path / "old/tls.key").read_bytes()
+    assert (mesh.keys / "tls-retired-2/tls.crt").read_bytes() == (sandbox.path / "old/tls.crt").read_bytes()
+
+    check_that_the_new_keys_work(centre)
+    assert not re.search("intruder.*alive", centre.ctl("peers", check=False).stdout)
+    assert intruder.http("GET", "/content/web/").status != 200
+
+
+def test_two_root_keys_suffice(sandbox, mesh, centre):
+    centre.ctl("upgrade", "publish", package(sandbox, "90.1"))
+    centre.ctl("keys", "rotate", "secret", "--confirm=test")
+    lost = mesh.keys.rename(sandbox.path / "lost")
+    mesh.keys.mkdir(mode=0o700)
+    shutil.copy(lost / "root-1.key", mesh.keys)
+    assert "too few root keys" in centre.ctl("keys", "refresh", check=False).stderr
+    shutil.copy(lost / "root-3.key", mesh.keys)
+
+    refresh = follow_the_manual(centre)[0]
+    assert refresh.returncode == ExitCode.DEGRADED
+    assert "the enrol key is missing" in refresh.stdout
+    check_that_the_new_keys_work(centre)
+
+
+def test_rotating_a_channel_refuses_the_old_key_and_keeps_its_releases(centre):
+    assert publish(centre, "two").stdout == "web 1.4\n"
+    assert centre.ctl("content", "rotate", "web").stdout == "web epoch 2\n"
+    assert "were retired" in publish(centre, "stolen", "old").stderr
+    wait_for_page(centre, "two")
+    assert centre.ctl("content", "rollback", "web").stdout == "web 1.5\n"
+    wait_for_page(centre, "one")
