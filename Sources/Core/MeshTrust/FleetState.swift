@@ -36,6 +36,8 @@ package struct FleetState: Equatable, Sendable {
         changes.set(change, for: id)
         let register: FleetChange.Register = change.setting.register
         var succession: Succession<FleetChange> = succession(of: change.setting)
+        // A second reference would make each insertion copy the register's whole history.
+        successions.set(Succession(), for: register)
         succession.insert(change)
         successions.set(succession, for: register)
         if change.isClaim { return true }
