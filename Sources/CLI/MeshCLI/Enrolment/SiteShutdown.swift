@@ -27,26 +27,26 @@ struct SiteShutdown {
 
     /// Throws unless the site has no members afterwards.
     func run(_ servers: [PeerView], folder: KeyDirectory, consent: Consent) async throws {
-        let running: [PeerView] = servers.filter { $0.state != .away }
+        try review(servers)
         let (key, mesh) = try folder.revokeKey()
-        try review(running)
+        for server in servers {
+            Console.line(
+                "\(site)/\(server.node): running; it will hand over its records and stop for good")
+        }
         try consent.require(site, to: "close it")
         // The gateway goes last, because it relays the orders and the records of the others.
         let isRelayed: (PeerView) -> Bool = { $0.path.hasPrefix("via") }
-        for server in running.filter(isRelayed) + running.filter({ !isRelayed($0) }) {
+        for server in servers.filter(isRelayed) + servers.filter({ !isRelayed($0) }) {
             let signature: Signature = key.sign(Array(server.id.utf8), for: .departure, in: mesh)
             try await dismiss(server, signature: Hex.encode(signature.bytes))
         }
         if let server = try await members().first {
-            throw waiting(
-                for: server,
-                "it may hold unsent records. Repeat this command when it is reachable; before that, the command revokes it"
-            )
+            throw waiting(for: server, "it has joined meanwhile")
         }
     }
 
-    private func review(_ running: [PeerView]) throws {
-        for server in running {
+    private func review(_ servers: [PeerView]) throws {
+        for server in servers where server.state != .away {
             let name: String = "\(site)/\(server.node)"
             let version: [Int]? = server.version?.split(separator: ".").compactMap { Int($0) }
             if server.role == "central" || version?.lexicographicallyPrecedes([0, 5]) == true {
@@ -54,7 +54,16 @@ struct SiteShutdown {
                     "\(name) is still reachable, and is central or older than 0.5.0; run 'meshctl leave' on it first, so that it hands off its data"
                 )
             }
-            Console.line("\(name): running; it will hand over its records and stop for good")
+        }
+        guard !servers.contains(where: { $0.state == .own }) else {
+            throw Failure("the connected server belongs to \(site); run this against the centre")
+        }
+        // If its neighbours left first, a repetition of the command would revoke this server.
+        if let server = servers.first(where: { $0.state != .alive }) {
+            let name: String = "\(site)/\(server.node)"
+            throw Failure(
+                "\(name) is unreachable and may hold unsent records, so nothing was done; start it, or if it is gone for good, run: meshctl revoke \(name) --reason '\(siteClosureReason)'",
+                code: 2)
         }
     }
 
@@ -80,6 +89,8 @@ struct SiteShutdown {
     }
 
     private func waiting(for server: PeerView, _ reason: String) -> Failure {
-        Failure("\(site) is not closed; waiting for \(site)/\(server.node): \(reason)", code: 2)
+        Failure(
+            "\(site) is not closed; waiting for \(site)/\(server.node): \(reason)\nrepeat this command only while \(site) is reachable, or it revokes the remaining servers",
+            code: 2)
     }
 }

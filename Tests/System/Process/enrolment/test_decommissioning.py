@@ -100,6 +100,23 @@ def test_closing_a_running_shop_brings_its_last_orders_to_the_centre(centre):
     assert [server.process.wait(60) for server in shop] == [ExitCode.SUCCESS] * 2
 
 
+def test_a_running_shop_stays_open_while_one_server_is_off(centre, one):
+    two = one.add("two", "s1")
+    eventually(lambda: two.put("menu/two").status == 201, "the namespace")
+    centre.wait_for_body("menu/two")
+    close = ("site", "close", "s1", f"--keys={centre.mesh.keys}", "--confirm=s1")
+    assert "run this against the centre" in refusal(one.attempt(*close))
+    two.kill()
+    centre.wait_for_states("two", "away")
+    for _ in range(2):
+        assert "s1/two is unreachable" in refusal(centre.attempt(*close), ExitCode.DEGRADED)
+    assert one.put("menu/later").status == 201
+    assert revoke(centre, "s1/two", "--reason=the site was closed", "--confirm=two").returncode == ExitCode.SUCCESS
+    assert "s1 is closed" in centre.ctl(*close).stderr
+    assert centre.get("menu/later").status == 200
+    assert centre.ctl("sites").stdout == "1 site is healthy\n"
+
+
 def test_the_only_replica_cannot_leave(centre):
     assert "leaving could lose records" in refusal(centre.attempt("leave"))
     assert centre.admin("GET", "/v1/status").status == 200
