@@ -72,6 +72,10 @@ import Testing
         #expect(throws: Installation.Refusal.retiredKeys) {
             try verify(channel.sign(release(8)), root: rotated)
         }
+        let fromTicket: RootDocument = try rotated.with(Allowlist([]))
+        #expect(throws: Installation.Refusal.missingAllowlist) {
+            try verify(channel.sign(release(8)), root: fromTicket)
+        }
     }
 
     @Test func `refuses keys that a root rotation has dropped`() throws {

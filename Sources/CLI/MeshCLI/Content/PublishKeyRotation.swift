@@ -9,8 +9,10 @@ import MeshTrust
 struct PublishKeyRotation {
     /// This bounds the marks of a channel whose epochs are not consecutive.
     private static let epochsMax: UInt32 = 256
+    /// A stolen directory may hold later keys, which are unknown here if they have signed nothing.
+    private static let unseenEpochsMax: UInt32 = 8
 
-    /// The newest epoch of each channel; 0 if it has no keys.
+    /// The last epoch to retire of each channel; 0 if it has no keys.
     private(set) var epochs: [String: UInt32] = [:]
     let releases: [SignedRelease]
     /// The reasons why a release or an epoch may be missing.
@@ -41,6 +43,7 @@ struct PublishKeyRotation {
             while epoch < .max, root.allowlist.contains(Self.mark(channel, max(epoch, 1))) {
                 epoch += 1
             }
+            if only == nil { epoch += min(Self.unseenEpochsMax, UInt32.max - epoch) }
             guard epoch < .max else {
                 throw Failure(
                     "channel '\(channel)' has used all key epochs; publish to a new channel")
@@ -72,7 +75,12 @@ struct PublishKeyRotation {
     func retireKeys(in folder: KeyDirectory, at connection: Connection) async throws -> String? {
         let client: NodeClient = try connection.client()
         let root: RootDocument = try folder.root()
-        let kept: [SignedRelease] = releases + releases.compactMap(\.rollback)
+        // A full root document would prevent every later rotation of the mesh's own keys.
+        guard root.versions.count < RootDocument.versionsMax / 2,
+            root.encoded.count < RootDocument.chainBytesMax / 2
+        else { return "the rest of the root document is reserved for 'meshctl keys rotate'" }
+        let kept: [SignedRelease] =
+            releases + releases.compactMap(\.rollback).filter { $0.isTrusted(under: root) }
         let entries: Set<Digest> = Set(root.allowlist.entries + marks + kept.map(\.allowlistEntry))
         do {
             let comparison = RootComparison(root, try await client.minimalRoot())

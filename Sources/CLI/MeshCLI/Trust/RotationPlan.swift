@@ -106,7 +106,7 @@ struct RotationPlan {
             keep(
                 "releases", signed.body, context: .release,
                 text: "\(release.channel) \(release.number), \(date): \(release.message)")
-            if let rollback = signed.rollback {
+            if let rollback = signed.rollback, rollback.isTrusted(under: root) {
                 link(rollback.allowlistEntry, to: signed.allowlistEntry)
             }
         }

@@ -38,7 +38,7 @@ package struct Installation: Codable, Equatable, Sendable {
 
     package enum Refusal: Error, Equatable {
         case invalid(ReleaseError)
-        case otherChannel, retiredKeys, replay
+        case otherChannel, missingAllowlist, retiredKeys, replay
     }
 
     private static let attemptsMax: Int = 3
@@ -84,6 +84,8 @@ package struct Installation: Codable, Equatable, Sendable {
             throw .invalid(error)
         }
         guard signed.release.channel == UpgradeGate.channel else { throw .otherChannel }
+        // A ticket has no allowlist, and a server that withheld it could use retired keys.
+        guard root.hasAllowlist else { throw .missingAllowlist }
         guard signed.isTrusted(under: root) else { throw .retiredKeys }
         let floor: ReleaseNumber = last.flatMap { ReleaseNumber($0.release) } ?? .zero
         guard signed.release.number >= floor, signed.release.rollbackOf == 0 else { throw .replay }
@@ -198,6 +200,7 @@ extension Installation.Refusal: CustomStringConvertible {
         switch self {
         case .invalid(let error): "the pinned keys do not verify the release: \(error)"
         case .otherChannel: "the release belongs to another channel"
+        case .missingAllowlist: "the server must link once, to learn which keys are retired"
         case .retiredKeys: "retired keys signed or authorised the release"
         case .replay: "the release is a rollback, or older than one that the installer has seen"
         }

@@ -93,6 +93,15 @@ def test_another_key_directory_issues_no_second_ticket(sandbox, mesh, centre):
     assert "- ticket" in fleet(centre, "diff", file(), status=ExitCode.DEGRADED).stdout
 
 
+def test_a_second_tls_authority_needs_consent(sandbox, mesh, centre):
+    shutil.copytree(mesh.keys, sandbox.path / "copy")
+    fleet(centre, "apply", file({"hull": {"servers": ["a"]}}))
+    more = file({"hull": {"servers": ["a", "b"]}})
+    refusal = fleet(centre, "apply", more, "--keys=copy", status=ExitCode.ERROR)
+    assert "has a TLS authority already" in refusal.stdout
+    assert not (sandbox.path / "copy/tls.key").exists()
+
+
 def test_a_revision_quotes_no_record_and_an_idle_run_stores_none(centre):
     fleet(centre, "apply", file(namespaces={"orders": LOG}))
     centre.ctl("put", "orders", "ann-smith", "{}")

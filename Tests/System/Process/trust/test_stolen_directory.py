@@ -64,8 +64,8 @@ def check_that_the_new_keys_work(centre):
     assert "up to date" in centre.ctl("keys", "refresh").stderr
     wait_for_page(centre, "one")
     fleet(centre, "apply", file("orders", "stock"), "--confirm=test")
-    assert publish(centre, "two").stdout == "web 2.2\n"
-    assert centre.ctl("upgrade", "publish", package(centre.sandbox, "90.3")).stdout == "holdfast.upgrade 2.2\n"
+    assert publish(centre, "two").stdout == "web 10.2\n"
+    assert centre.ctl("upgrade", "publish", package(centre.sandbox, "90.3")).stdout == "holdfast.upgrade 10.2\n"
     wait_for_page(join(centre, "hull", "keys"), "two")
     centre.ctl("replace", "hull/hull", "--confirm=hull", "--out=replacement")
 
@@ -75,9 +75,14 @@ def test_the_old_directory_can_do_nothing_afterwards(sandbox, mesh, centre):
     centre.ctl("content", "rotate", "holdfast.upgrade")
     for path in mesh.keys.glob("*holdfast.upgrade*"):
         shutil.copy(path, sandbox.path / "old")
+    # The mesh knows nothing of the second epoch that an outdated copy creates.
+    shutil.copytree(mesh.keys, sandbox.path / "laptop")
+    centre.ctl("keys", "rotate", "revoke", "--confirm=test")
+    assert "the old keys stay valid" in centre.ctl("content", "rotate", "web", "--keys=laptop").stderr
     follow_the_manual(centre)
 
     assert "were retired" in publish(centre, "stolen", "old").stderr
+    assert "epoch 2 were retired" in publish(centre, "stolen", "laptop").stderr
     upgrade = centre.ctl("upgrade", "publish", package(sandbox, "90.2"), "--keys=old", check=False)
     assert "were retired" in upgrade.stderr
     assert "retired" in fleet(centre, "apply", file("loot"), "--keys=old", status=ExitCode.ERROR).stderr
@@ -112,3 +117,21 @@ def test_rotating_a_channel_refuses_the_old_key_and_keeps_its_releases(centre):
     wait_for_page(centre, "two")
     assert centre.ctl("content", "rollback", "web").stdout == "web 1.5\n"
     wait_for_page(centre, "one")
+
+    # Later rotations do not bring back a rollback that one has excluded.
+    (name,) = re.findall(r"(\w+)  web 1\.5,", centre.ctl("keys", "rotate", "all", "--dry-run").stdout)
+    centre.ctl("keys", "rotate", "all", f"--exclude={name}", "--confirm=test")
+    centre.ctl("content", "rotate", "web")
+    assert "web 1.5," not in centre.ctl("keys", "rotate", "all", "--dry-run").stdout
+    wait_for_page(centre, "two")
+
+
+def test_rotating_a_channel_leaves_room_for_other_rotations(sandbox):
+    # With 16 root keys, a few versions fill half of the root document.
+    centre = Server(sandbox, "centre")
+    sandbox.run("meshctl", "mesh", "create", "keys", "--name=test", "--no-passphrase", "--roots=16")
+    sandbox.run("meshctl", "ticket", "create", "--site=hq", "--node=centre", "--central", "--out=centre.ticket")
+    centre.ctl("join", "centre.ticket", f"--data={centre.data}")
+    centre.start()
+    assert any("is reserved" in centre.ctl("content", "rotate", "web").stderr for _ in range(12))
+    centre.ctl("keys", "rotate", "enrol", "--confirm=test")

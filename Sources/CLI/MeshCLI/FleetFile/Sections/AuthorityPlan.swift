@@ -15,6 +15,8 @@ struct AuthorityPlan {
         "plc",
     ]
 
+    private static let heading: String = "TLS authority for "
+
     let constraints: NameSet
     /// The domains of the hosts that the file's `domains` do not cover.
     let assumed: [String]
@@ -33,15 +35,19 @@ struct AuthorityPlan {
 
     /// Only a fleet file creates the authority, and only with tickets, because another copy of the
     /// key directory may have the one that the devices trust.
-    func creation(in keys: KeyDirectory) -> [FleetStep] {
+    func creation(in mesh: ManagedMesh) async throws -> [FleetStep] {
+        let keys: KeyDirectory = mesh.keys
         guard CertificateSigner.isAvailable, !keys.hasFile("tls.key"), !keys.hasFile("tls.crt")
         else { return [] }
-        let subject: String = "TLS authority for \(constraints.entries.joined(separator: " "))"
+        let subject: String = Self.heading + constraints.entries.joined(separator: " ")
         let cautions: [String] = assumed.map {
             "for 20 years, the TLS authority may certify all of \($0); state your own 'domains'"
         }
+        let warning: String =
+            "the mesh has a TLS authority already, and its devices will refuse a second one; copy tls.crt and tls.key to \(keys.path)"
+        let warnings: [String] = try await Self.exists(in: mesh) ? [warning] : []
         return [
-            FleetStep(.add, [subject], cautions: cautions) {
+            FleetStep(.add, [subject], warnings: warnings, cautions: cautions) {
                 _ = try TLSAuthority(keys, constraints: constraints)
                 Console.report("created a TLS authority; clients must trust \(keys.path)/tls.crt")
             }
@@ -60,6 +66,15 @@ struct AuthorityPlan {
             reasons.append(refusal)
         }
         return reasons.map { FleetFileError($0, line: file.domainsLine ?? file.level.line) }
+    }
+
+    /// Only the members' certificates show an authority that 0.4.0 created.
+    private static func exists(in mesh: ManagedMesh) async throws -> Bool {
+        for revision in mesh.memory.revisions
+        where revision.isComplete || revision.origin != mesh.origin {
+            if revision.plan.contains(where: { $0.hasPrefix("+ \(heading)") }) { return true }
+        }
+        return try await CertificateSection(observing: mesh)?.hasTicketCertificate() ?? false
     }
 
     private static func domain(of host: String) -> String {

@@ -74,6 +74,12 @@ struct CertificateSection: FleetSection {
         ]
     }
 
+    /// Whether a member has a certificate that came with its ticket.
+    func hasTicketCertificate() async throws -> Bool {
+        let all: [Data] = try await sites().flatMap(\.servers).compactMap(\.certificates)
+        return all.contains { (try? X509Certificate(der: Array($0)))?.isFromTicket == true }
+    }
+
     private func sites() async throws -> [TLSCertificatesView.Site] {
         var sites: [TLSCertificatesView.Site] = []
         var after: String?

@@ -68,7 +68,7 @@ struct ServerSection: FleetSection {
         }
     }
 
-    func steps(toward file: FleetFile) throws -> [FleetStep] {
+    func steps(toward file: FleetFile) async throws -> [FleetStep] {
         try checkRoles(in: file)
         var orders: [TicketOrder] = []
         var staged: [String] = []
@@ -108,7 +108,7 @@ struct ServerSection: FleetSection {
         let reissued: FleetStep = try reissue(among: existing, in: file)
         let authority: [FleetStep] =
             orders.isEmpty && reissued.subjects.isEmpty
-            ? [] : try AuthorityPlan(for: file).creation(in: mesh.keys)
+            ? [] : try await AuthorityPlan(for: file).creation(in: mesh)
         return authority + [addition, reissued] + removals(toward: file)
     }
 
