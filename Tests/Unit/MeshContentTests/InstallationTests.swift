@@ -44,6 +44,34 @@ import Testing
         #expect(next.remark(on: issues) == (wasHalted ? remark : ""))
     }
 
+    @Test func `is undone only after a halt, and only for a new issue of clients`() throws {
+        let installed: Installation = after(.healthy)
+        let issues: Set<String> = ["requests_refused"]
+        #expect(installed.undoing(isHalted: false, issues: issues) == nil)
+        #expect(installed.undoing(isHalted: true, issues: ["disk_low"]) == nil)
+        var undone: Installation = try #require(installed.undoing(isHalted: true, issues: issues))
+        undone.resume()
+        #expect(undone.reportedPhase == .restoring)
+        var migrated: Installation = undone
+        migrated.finishStep(.exits, at: 0)
+        #expect(migrated.phase == .reinstating)
+        undone.finishStep(.healthy, at: 0)
+        #expect(undone.reason.hasSuffix("requests_refused; restored winter"))
+        #expect(undone.undoing(isHalted: true, issues: issues) == nil)
+        let postponed: Installation = after(.offline, .exits, .healthy)
+        #expect(postponed.undoing(isHalted: true, issues: issues)?.reportedPhase == .restoring)
+    }
+
+    @Test(arguments: [true, false])
+    func `can undo a skipped release only if it repeats the installed one`(isRepeat: Bool) {
+        var next: Release = release(6)
+        if !isRepeat { next.message = "installed by hand" }
+        var skipped = Installation(next, after: after(.healthy), wasHalted: true)
+        skipped.skip()
+        #expect(skipped.keepsPackages == isRepeat)
+        #expect((skipped.undoing(isHalted: true, issues: ["url_failing"]) != nil) == isRepeat)
+    }
+
     @Test func `accepts only the channel's own keys`() throws {
         #expect(try verify(channel.sign(release(6))) == release(6))
         #expect(throws: Installation.Refusal.invalid(.belowThreshold(1, of: 2))) {

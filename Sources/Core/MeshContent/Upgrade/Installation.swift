@@ -71,6 +71,7 @@ package struct Installation: Codable, Equatable, Sendable {
         version = release.message
         guard let last else { return }
         if wasHalted || last.version == version { baseline = last.baseline }
+        if last.keepsPackages, last.version == version { previousVersion = last.previousVersion }
         let others: [String] = (last.earlierVersions ?? []).filter { $0 != last.version }
         earlierVersions = Array((others + [last.version]).suffix(Self.earlierVersionsMax))
     }
@@ -93,6 +94,9 @@ package struct Installation: Codable, Equatable, Sendable {
     }
 
     package var isFinished: Bool { phase == .installed || phase == .failed }
+
+    /// Whether both packages stay on disk, because a halt may still undo the installation.
+    package var keepsPackages: Bool { phase == .installed && !previousVersion.isEmpty }
 
     /// A new version that loses the centre could not be corrected from there.
     package var needsCentre: Bool {
@@ -121,6 +125,18 @@ package struct Installation: Codable, Equatable, Sendable {
         let new: Set<String> = issues.intersection(StepVerdict.clientIssues)
             .subtracting(baseline ?? issues)
         return new.isEmpty ? "" : UpgradeGate.newIssuesPrefix + new.sorted().joined(separator: " ")
+    }
+
+    /// The restoration that is due if the rollout has halted and this server's clients have a new
+    /// issue, as happens when they start hours after the installation.
+    package func undoing(isHalted: Bool, issues: Set<String>) -> Installation? {
+        let cause: String = remark(on: issues)
+        guard isHalted, keepsPackages, !cause.isEmpty else { return nil }
+        var next: Installation = self
+        next.mayHaveMigrated = true
+        next.isPostponed = nil
+        next.giveUp("is unhealthy: \(cause)")
+        return next
     }
 
     /// Records that the host already has exactly this version.
