@@ -61,7 +61,7 @@ class Host:
     def version(self) -> str:
         return self.sh("dpkg-query --show --showformat='${Version}' holdfast")
 
-    def expect_run(self, version: str, state: str, detail: str = "") -> None:
+    def expect_run(self, version: str, state: str, detail: str = "", keeps_packages: bool = False) -> None:
         """Runs the unit's command, and checks what it leaves behind."""
         print(self.sh(f"{INSTALL} 2>&1 || true"), flush=True)
 
@@ -74,7 +74,8 @@ class Host:
         wait_for("the report", report, (state, detail))
         expect("dpkg's audit", self.sh("dpkg --audit"), "")
         expect("the local settings", self.sh("cat /etc/mesh/mesh.yaml"), SETTINGS)
-        expect("leftover packages", self.sh("find /var/lib/holdfast-upgrade -size +1M"), "")
+        left = sorted(self.sh("find /var/lib/holdfast-upgrade -size +1M -printf '%P '").split())
+        expect("leftover packages", left, ["new.deb", "previous.deb"] if keeps_packages else [])
 
 
 def check_failures(host: Host) -> None:
@@ -110,14 +111,14 @@ def check_trust(host: Host) -> None:
     host.sh("meshctl mesh create other --name acme --no-passphrase; cp --backup other/root /var/lib/holdfast-upgrade")
     host.expect_run(first, "failed")
     host.sh("cd /var/lib/holdfast-upgrade; mv root~ root")
-    host.expect_run("90.5", "installed")
+    host.expect_run("90.5", "installed", keeps_packages=True)
 
 
 def check_way_back(host: Host) -> None:
     say("a later release takes the host back, although dpkg was interrupted")
     host.sh("touch /var/lib/dpkg/updates/0000")
     host.publish("90.0")
-    host.expect_run("90.0", "installed")
+    host.expect_run("90.0", "installed", keeps_packages=True)
     say("a version that no release named stays")
     host.sh("sed -i 's/^Version:.*/Version: 91/' /tree/DEBIAN/control; dpkg-deb -Znone --build /tree /own.deb")
     host.sh("dpkg --force-confold --install /own.deb")

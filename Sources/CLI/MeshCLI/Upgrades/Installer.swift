@@ -21,13 +21,13 @@ struct Installer {
             interrupted.resume()
             return try await changeHost(&interrupted, isResumed: true)
         }
-        try InstallerDirectory.tidy(for: last?.phase)
+        try InstallerDirectory.tidy(for: last)
         let release: Release? = try await offeredRelease(after: last)
         let wasHalted: Bool = try await server.report(last).isHalted == true
         guard let release else { return }
         var installation = Installation(release, after: last, wasHalted: wasHalted)
         if let last, last.release == installation.release { installation = last }
-        if installation.isFinished { return }
+        if installation.isFinished { return try await undo(installation, isHalted: wasHalted) }
         do {
             try await prepare(release, &installation)
         } catch let error where !(error is ClientError) {
@@ -120,6 +120,20 @@ struct Installer {
         return false
     }
 
+    /// The clients are already failing, so this waits for the site's turn but not for `hours`.
+    private func undo(_ installed: Installation, isHalted: Bool) async throws {
+        let issues: Set<String> = try await server.issues()
+        guard var restoration = installed.undoing(isHalted: isHalted, issues: issues),
+            try InstallerDirectory.canUndo(installed)
+        else { return }
+        for _ in 0..<Self.turnRequestsMax {
+            let turn: TurnView = try await server.request { try await $0.requestTurn() }
+            if turn.granted { return try await changeHost(&restoration, isResumed: false) }
+            try await Task.sleep(for: .seconds(2))
+        }
+        try await endTurn()
+    }
+
     private func endTurn() async throws {
         try await server.request { try await $0.endTurn() }
     }
@@ -166,6 +180,6 @@ struct Installer {
         // If the server is down, the next run repeats the report.
         _ = try? await server.report(installation)
         try InstallerDirectory.save(installation)
-        try InstallerDirectory.tidy(for: installation.phase)
+        try InstallerDirectory.tidy(for: installation)
     }
 }

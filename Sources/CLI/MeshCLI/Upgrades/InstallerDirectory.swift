@@ -59,12 +59,22 @@ enum InstallerDirectory {
         try SystemFile.move(scratch, to: previousTree)
     }
 
+    /// Whether both packages are here, and nobody has installed another version by hand.
+    static func canUndo(_ installation: Installation) throws -> Bool {
+        guard [previousPackage, newPackage].allSatisfy(FileManager.default.fileExists(atPath:))
+        else { return false }
+        return try DebianPackage(file: previousPackage).version == installation.previousVersion
+            && DebianPackage.installed()?.version == installation.version
+    }
+
     /// Removes the packages that are no longer needed.
-    static func tidy(for phase: Installation.Phase?) throws {
+    static func tidy(for installation: Installation?) throws {
+        let phase: Installation.Phase? = installation?.phase
         guard phase?.changesHost != true else { return }
         try remove(scratch)
         // The unit must never find half a tree.
         if rename(previousTree, scratch) == 0 { try remove(scratch) }
+        if installation?.keepsPackages == true { return }
         try remove(previousPackage)
         if phase != .prepared { try remove(newPackage) }
     }

@@ -144,7 +144,7 @@ struct UpgradeStatus: AsyncParsableCommand {
         }
         return latest.isHalted
             ? [
-                "the rollout is halted; to go back, run 'meshctl upgrade publish' with the previous package, or else publish a corrected one"
+                "the rollout is halted, and a server whose clients have a new issue goes back if it can; to take all back, run 'meshctl upgrade publish' with the previous package, or else publish a corrected one"
             ]
             : ContentStatus.notes(on: latest, of: UpgradeGate.channel, schedule)
     }
