@@ -277,7 +277,7 @@ struct Rotate: KeyedCommand {
         discussion: """
             Needs the mesh's root keys and a central server. A new version of the root document \
             retires the old keys at once, and each server restarts briefly to apply it. Existing \
-            releases and their rollouts are not affected.
+            releases and their rollouts are not affected. At a terminal you must confirm.
 
             Example:
               meshctl content rotate signage --keys keys
@@ -300,6 +300,10 @@ struct Rotate: KeyedCommand {
         let rotation = try await PublishKeyRotation(
             of: channel, in: folder, at: connection.client())
         let known: UInt32 = rotation.epochs[channel] ?? 0
+        if known > 0, rotation.gaps.isEmpty {
+            Console.report("warning: retiring the old keys restarts every server briefly")
+            if Console.isInteractive { try Consent.prompt.require(channel, to: "rotate its keys") }
+        }
         let delegation = try folder.makeDelegation(
             channel, epoch: known + 1, publishers: publishers, threshold: threshold ?? publishers)
         Console.line("\(channel) epoch \(delegation.epoch)")
