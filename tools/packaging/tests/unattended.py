@@ -108,11 +108,16 @@ def check_upgrades(centre: Guest, shop: Sequence[Guest], version: str) -> None:
     say("an upgrade")
     roll_out(centre, "1", ["installed", "installed"])
     expect("upgrades by dpkg", ["configured-1" in each.console() for each in shop], [True] * 2)
+    wait_for_centre(centre, "1")
     for package, fault in ("2", "does not start"), ("3", "url_failing"):
         say(f"a bad package ({fault}) is taken back at the first server, and halts the rollout")
         roll_out(centre, package, ["failed", "waiting"])
         # A server reports the failure at once, and the restoration when that has proved stable.
-        wait_for("the restoration", lambda: f"restored {version}+1" in str(column(centre, "upgrade status", "detail")))
+        wait_for(
+            "the restoration",
+            lambda: f"restored {version}+1" in str(column(centre, "upgrade status", "detail")),
+            seconds=ROLLOUT_SECONDS,
+        )
         expect("the cause is named", fault in str(column(centre, "upgrade status", "detail")), True)
         wait_for("the halt", lambda: report(centre, "upgrade status")["is_halted"])
         on_each(shop, expect_metrics)
@@ -122,8 +127,13 @@ def check_upgrades(centre: Guest, shop: Sequence[Guest], version: str) -> None:
     for package in "4", "1":
         roll_out(centre, package, ["installed", "installed"])
         expect("the last packages", [last_package(each) for each in shop], [package] * 2)
-        wait_for("the centre's package", partial(last_package, centre), package, ROLLOUT_SECONDS)
-        wait_for("the centre", lambda: bool(centre.sh("meshctl upgrade status")), seconds=ROLLOUT_SECONDS)
+        wait_for_centre(centre, package)
+
+
+def wait_for_centre(centre: Guest, package: str) -> None:
+    """The centre is in the implicit last stage, and its restart would interrupt the next `publish`."""
+    wait_for("the centre's package", partial(last_package, centre), package, ROLLOUT_SECONDS)
+    wait_for("the centre", lambda: bool(centre.sh("meshctl upgrade status")), seconds=ROLLOUT_SECONDS)
 
 
 def last_package(guest: Guest) -> str:
