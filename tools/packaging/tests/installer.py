@@ -47,7 +47,7 @@ class Host:
         enter = ["nsenter", f"--target={self._pid()}", "--pid", "--mount", "chroot", str(self.root)]
         return run(*enter, "env", "-i", f"PATH={images.PATH}", "sh", "-ec", script, label=script).strip()
 
-    def publish(self, version: str, scripts: dict[str, str] | None = None, control: str = "") -> None:
+    def publish(self, version: str, scripts: dict[str, str] | None = None, control: str = "", flags: str = "") -> None:
         """Publishes the first package with another version, new default settings, and scripts in place of files."""
         self.sh(
             "rm -rf /tree; dpkg-deb --raw-extract /first.deb /tree; ln /tree/usr/bin/meshd /tree/usr/bin/meshd.real"
@@ -56,7 +56,7 @@ class Host:
         self.sh(f"echo '# {version}' >> /tree/etc/mesh/mesh.yaml")
         for path, script in (scripts or {}).items():
             run("install", "/dev/stdin", self.root / "tree" / path, stdin=f"#!/bin/sh\n{script}\n")
-        self.sh("dpkg-deb -Znone --build /tree /next.deb; meshctl upgrade publish /next.deb")
+        self.sh(f"dpkg-deb -Znone --build /tree /next.deb; meshctl upgrade publish /next.deb {flags}")
 
     def version(self) -> str:
         return self.sh("dpkg-query --show --showformat='${Version}' holdfast")
@@ -137,6 +137,13 @@ def check_clients(host: Host) -> None:
     run("ip", "address", "add", "10.77.0.10/32", "dev", "lo")
     flags = "--http-listen 127.0.0.1:7373 --http-urls https://10.77.0.10:7373"
     host.publish("90.5.1", {"usr/bin/meshd": f"exec meshd.real {flags}"})
+    host.expect_run(version, "failed", f"url_failing; restored {version}")
+    say("so is one whose tills fail only later, during the hold")
+    flags = "--http-plaintext --http-listen 0.0.0.0:7373 --http-urls http://10.77.0.10:7373"
+    host.publish("90.5.2", {"usr/bin/meshd": f"exec meshd.real {flags}"}, flags="--stage site:hq --hold 1h")
+    host.expect_run("90.5.2", "installed", keeps_packages=True)
+    run("ip", "address", "del", "10.77.0.10/32", "dev", "lo")
+    wait_for("the halt", lambda: json.loads(host.sh("meshctl upgrade status -o json || true"))["is_halted"])
     host.expect_run(version, "failed", f"url_failing; restored {version}")
 
 
