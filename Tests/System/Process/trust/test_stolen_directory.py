@@ -88,7 +88,8 @@ def test_the_old_directory_can_do_nothing_afterwards(sandbox, mesh, centre):
     assert "retired" in fleet(centre, "apply", file("loot"), "--keys=old", status=ExitCode.ERROR).stderr
     intruder = join(centre, "intruder", "old")
     assert (mesh.keys / "tls.key").read_bytes() != (sandbox.path / "old/tls.key").read_bytes()
-    assert (mesh.keys / "tls-retired-2/tls.crt").read_bytes() == (sandbox.path / "old/tls.crt").read_bytes()
+    (retired,) = mesh.keys.glob("tls-retired-*/tls.crt")
+    assert retired.read_bytes() == (sandbox.path / "old/tls.crt").read_bytes()
 
     check_that_the_new_keys_work(centre)
     assert not re.search("intruder.*alive", centre.ctl("peers", check=False).stdout)
