@@ -23,7 +23,9 @@
                 try set(serial: 1, validity: 0...0, in: x509)
                 return X509Certificate(
                     der: Array(bytes.prefix(length)), fingerprint: hash,
-                    commonName: commonName(of: x509), notBefore: notBefore, notAfter: notAfter,
+                    commonName: commonName(in: X509_get_subject_name(x509)),
+                    issuerName: commonName(in: X509_get_issuer_name(x509)),
+                    notBefore: notBefore, notAfter: notAfter,
                     profile: profile, subjectNames: subjectNames(of: x509),
                     hasCriticalConstraints: hasCriticalConstraints(x509),
                     serial: isShort ? serial : nil,
@@ -143,11 +145,11 @@
             return critical == 1
         }
 
-        private static func commonName(of x509: OpaquePointer) -> String? {
+        private static func commonName(in name: OpaquePointer?) -> String? {
             // RFC 5280 allows 64 characters, each of up to four bytes.
             var text: [CChar] = Array(repeating: 0, count: 257)
             let count: CInt = X509_NAME_get_text_by_NID(
-                X509_get_subject_name(x509), NID_commonName, &text, CInt(text.count))
+                name, NID_commonName, &text, CInt(text.count))
             return count < 0 ? nil : String(validating: text.prefix(Int(count)), as: UTF8.self)
         }
     }

@@ -25,6 +25,7 @@ package struct X509Certificate: Hashable, Sendable {
     /// The SHA-256 hash of `der`.
     package let fingerprint: [UInt8]
     package let commonName: String?
+    package let issuerName: String?
     package let notBefore: Int64
     package let notAfter: Int64
     package let profile: CertificateProfile

@@ -301,6 +301,7 @@ struct Rotate: KeyedCommand {
             of: channel, in: folder, at: connection.client())
         let known: UInt32 = rotation.epochs[channel] ?? 0
         if known > 0, rotation.gaps.isEmpty {
+            _ = try folder.rootKeys(of: folder.root(), for: "creating publish keys")
             Console.report("warning: retiring the old keys restarts every server briefly")
             if Console.isInteractive { try Consent.prompt.require(channel, to: "rotate its keys") }
         }

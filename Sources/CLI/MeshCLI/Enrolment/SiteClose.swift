@@ -86,7 +86,7 @@ extension SiteCommand {
             }
             let names = all.map(\.name).joined(separator: ", ")
             Console.report(
-                "\(site) is closed: \(all.isEmpty ? "no server had to be" : names) revoked")
+                all.isEmpty ? "\(site) is closed already" : "\(site) is closed: \(names) revoked")
         }
 
         private func planRevocations(_ client: NodeClient) async throws -> [PlannedRevocation] {

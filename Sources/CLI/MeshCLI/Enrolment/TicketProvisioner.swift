@@ -18,7 +18,9 @@ struct TicketProvisioner {
             guard declared.contains(ticket.site) else { return plain }
             let provisioning = Provisioning(
                 changes: declared.changes(for: ticket),
-                tls: try signer.map { try tls(for: ticket, from: $0, warnings: &warnings) } ?? [])
+                tls: try signer.map {
+                    try tls(for: ticket.node, at: ticket.site, from: $0, warnings: &warnings)
+                } ?? [])
             guard provisioning.encoded.count <= Provisioning.byteCountMax else {
                 throw Failure(
                     "the settings of \(ticket.site)/\(ticket.node) are too large for a ticket")
@@ -29,18 +31,18 @@ struct TicketProvisioner {
         }
     }
 
-    private func tls(
-        for ticket: Ticket, from signer: CertificateSigner, warnings: inout Set<String>
+    func tls(
+        for node: String, at site: String, from signer: CertificateSigner,
+        warnings: inout Set<String>
     ) throws -> [UInt8] {
         let rules = TicketCertificates(authority: signer.certificate)
-        let names = try SiteNames(
-            declared: declared.state.declared("site", for: .site(ticket.site)))
+        let names = try SiteNames(declared: declared.state.declared("site", for: .site(site)))
         if let warning = rules.shortfall(for: names) { warnings.insert(warning) }
         let profile: CertificateProfile = rules.profile(for: names)
         if profile.constrainsAddresses { warnings.insert(TicketCertificates.networksWarning) }
         return try signer.issue(
             profile,
-            named: TicketCertificates.commonName(site: ticket.site, node: ticket.node),
+            named: TicketCertificates.commonName(site: site, node: node),
             validity: try rules.validity(now: Int64(SigningClock.now / 1000))
         ).pem
     }

@@ -139,7 +139,8 @@ struct KeysRefresh: AsyncParsableCommand {
             guard !keyIDs.isEmpty, Set(keyIDs).isDisjoint(with: role.keys(in: root)) else {
                 return nil
             }
-            let rotation: String = role == .root ? "" : ", or run 'meshctl keys rotate \(role)'"
+            let rotation: String =
+                role == .root ? "" : ", or run 'meshctl keys rotate \(role)' or 'rotate all'"
             return
                 "the \(role) key was replaced, and a private key cannot be fetched: copy \(role)-*.key from the directory that rotated it\(rotation)"
         }
@@ -161,7 +162,7 @@ struct KeysRefresh: AsyncParsableCommand {
             let prefix: String = "publish-\(channel)-\(epoch)-"
             guard try folder.signingKeys(prefix).isEmpty else { continue }
             problems.append(
-                "the publish keys of '\(channel)' were replaced, and a private key cannot be fetched: copy \(prefix)*.key from the directory that rotated them, or run 'meshctl content rotate \(channel)'"
+                "the publish keys of '\(channel)' were replaced, and a private key cannot be fetched: copy \(prefix)*.key from the directory that rotated them, or run 'meshctl content rotate \(channel)' or 'meshctl keys rotate all'"
             )
         }
         return problems
@@ -172,6 +173,7 @@ struct KeysRefresh: AsyncParsableCommand {
     ) throws -> [String] {
         var history = try SecretHistory(folder, root: root)
         let old: MeshSecrets = history.secrets
+        let hadSecret: Bool = folder.hasFile("mesh.secret")
         if let file = try ServerSecrets(connection) {
             do { history.merge(try file.changes(under: root)) } catch {
                 return ["cannot take the mesh secret from \(file.path): \(error)"]
@@ -184,7 +186,7 @@ struct KeysRefresh: AsyncParsableCommand {
         }
         Console.line(
             "secret:   epoch \(epoch)"
-                + (epoch == old.newest.epoch ? "" : " (was \(old.newest.epoch))"))
+                + (epoch == old.newest.epoch || !hadSecret ? "" : " (was \(old.newest.epoch))"))
         guard epoch < serverEpoch else { return [] }
         return [
             "the mesh secret of epoch \(serverEpoch) is missing: run this on a server's host with --data, or run 'meshctl keys rotate secret' with --after-epoch"

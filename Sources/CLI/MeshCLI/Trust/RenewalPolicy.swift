@@ -18,7 +18,7 @@ struct RenewalPolicy {
         /// The certificate is due, but so new that the same validity period would not extend it.
         case postpone
         case renew(ClosedRange<Int64>)
-        /// The certificate is due, but the operator has to act.
+        /// The operator has to act.
         case refuse(reason: String)
     }
 
@@ -53,6 +53,10 @@ struct RenewalPolicy {
         at site: TLSCertificatesView.Site
     ) -> Decision {
         let original: X509Certificate = installed.original
+        let replaced: [String] = installed.servers.compactMap {
+            replacement(of: original, on: $0.name, at: site.site)
+        }
+        guard replaced.isEmpty else { return .refuse(reason: replaced.joined(separator: ". ")) }
         // Renew early if a server presents a certificate that is not valid yet, because it never
         // returns to the original by itself.
         let isPostdated: Bool =
@@ -74,6 +78,14 @@ struct RenewalPolicy {
         // With an unchanged lifetime, the certificate was issued only hours ago.
         return days == nil
             ? .postpone : .refuse(reason: "--days is too short to extend the certificate")
+    }
+
+    /// What to do about a server's certificate if its authority was replaced; otherwise nil.
+    func replacement(of original: X509Certificate, on node: String, at site: String) -> String? {
+        guard TLSAuthority.hasReplaced(issuerOf: original, authority) else { return nil }
+        let flags: String = original.isFromTicket ? "--server \(node)" : "--host HOST"
+        return
+            "\(site)/\(node) has a certificate of a replaced TLS authority; once its devices trust the new tls.crt, run 'meshctl site certificate \(site) \(flags)'"
     }
 
     /// A server that was revoked after the certificate's key was created, and so may have it.

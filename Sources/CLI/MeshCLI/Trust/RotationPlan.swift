@@ -105,7 +105,8 @@ struct RotationPlan {
             let date: String = Console.date(release.created)
             keep(
                 "releases", signed.body, context: .release,
-                text: "\(release.channel) \(release.number), \(date): \(release.message)")
+                text: "\(release.channel) \(release.number), \(date)"
+                    + (release.message.isEmpty ? "" : ": \(release.message)"))
             if let rollback = signed.rollback, rollback.isTrusted(under: root) {
                 link(rollback.allowlistEntry, to: signed.allowlistEntry)
             }

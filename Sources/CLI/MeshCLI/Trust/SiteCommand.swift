@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
+import MeshAPI
 import MeshClient
 import MeshCore
 import MeshCrypto
 import MeshDiscovery
+import MeshIdentity
 import MeshTrust
 import MeshX509
 
@@ -47,6 +49,8 @@ struct SiteCommand: AsyncParsableCommand {
             duration: .days, in: 1...7300,
             help: "The validity period in days. Apple's limit caps it at 823.")
         var days: Int = 820
+        @Option(help: "Instead, replace the certificate from this server's ticket, for 820 days.")
+        var server: String?
         @Option(help: "The directory to write SITE.crt and SITE.key to.") var out = "."
         @OptionGroup var connection: Connection
 
@@ -55,13 +59,16 @@ struct SiteCommand: AsyncParsableCommand {
                 throw ValidationError(
                     "invalid site name '\(site)': use letters, digits, '.', '_' and '-'")
             }
-            guard !hosts.isEmpty else { throw ValidationError("give at least one --host") }
+            guard hosts.isEmpty != (server == nil) else {
+                throw ValidationError("give at least one --host, or else --server")
+            }
             for host in hosts where SubjectAltName(host) == nil {
                 throw ValidationError("--host: '\(host)' is not a valid host name or IP address")
             }
         }
 
         func run() async throws {
+            if let server { return try await issue(for: server) }
             let folder = try keys.folder()
             let authority = try TLSAuthority(folder)
             let names = try NameSet(
@@ -71,6 +78,25 @@ struct SiteCommand: AsyncParsableCommand {
             Console.report(
                 "install \(file).crt and \(file).key on the site's servers, and configure clients to trust \(folder.path)/tls.crt"
             )
+        }
+
+        private func issue(for node: String) async throws {
+            let (folder, client) = (try keys.folder(for: connection), try connection.client())
+            let members: [PeerView] = try await SiteShutdown(site: site, client: client).members()
+            guard members.contains(where: { $0.node == node }) else {
+                throw Failure("\(site) has no server '\(node)' (run: meshctl peers)", code: 4)
+            }
+            let fleet = try await FleetOverview.state(at: client, root: try folder.root())
+            let declared = try DeclaredSites(in: folder, merging: fleet)
+            var warnings: Set<String> = []
+            let pem: [UInt8] = try TicketProvisioner(folder: folder, declared: declared)
+                .tls(
+                    for: node, at: site, from: try TLSAuthority.signer(in: folder),
+                    warnings: &warnings)
+            let file: String = "\(out)/\(site)-\(node).pem"
+            try DataDirectory.write(pem, to: file, mode: 0o600)
+            for warning in warnings.sorted() { Console.report("! \(warning)") }
+            Console.report("install \(file) as ticket-tls.pem in the server's data directory")
         }
 
         /// The host names that the site's servers announce by DNS-SD; none if no server is

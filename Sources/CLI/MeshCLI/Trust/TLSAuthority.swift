@@ -17,13 +17,11 @@ struct TLSAuthority {
 
     /// Opens the authority in a key directory, and creates it on first use.
     ///
-    /// - Parameters:
-    ///   - constraints: what a new authority may certify. By default, that is everything.
-    ///   - suffix: distinguishes a new authority's name from that of its predecessor.
-    init(_ folder: KeyDirectory, constraints: NameSet = NameSet(), suffix: String = "") throws {
+    /// - Parameter constraints: what a new authority may certify. By default, that is everything.
+    init(_ folder: KeyDirectory, constraints: NameSet = NameSet()) throws {
         self.folder = folder
         // Reading the root document fails for a mistyped path, before any key is written there.
-        let mesh: String = try folder.root().name
+        let root: RootDocument = try folder.root()
         if folder.hasFile("tls.key") {
             try Self.encryptPlainKey(in: folder)
             return
@@ -31,8 +29,11 @@ struct TLSAuthority {
         // Decrypting an existing key caches its passphrase, which then encrypts the new key.
         if let name = try folder.encryptedKeyName() { _ = try folder.readSecret(name) }
         let key = try Self.newKey()
+        // The version orders a mesh's authorities, so a long name must leave room for it.
+        let suffix: String = root.version > 1 ? " \(root.version)" : ""
+        let name = String("Holdfast CA for \(root.name)".prefix(64 - suffix.count))
         let certificate = try Self.makeCertificate(
-            for: "Holdfast CA for \(mesh)\(suffix)", days: Self.days, key: key,
+            for: name + suffix, days: Self.days, key: key,
             .authority(constraints))
         try folder.write(certificate, "tls.crt")
         try folder.writeSecret(key, "tls.key")
@@ -58,9 +59,9 @@ struct TLSAuthority {
             try KeyDirectory(retired).write(try folder.read(file), file)
             try FileManager.default.removeItem(atPath: "\(folder.path)/\(file)")
         }
-        _ = try TLSAuthority(folder, constraints: constraints, suffix: " \(version)")
+        _ = try TLSAuthority(folder, constraints: constraints)
         Console.report(
-            "! created a new TLS authority. Devices accept the old one until you give them \(folder.path)/tls.crt, give each server a new certificate, and remove the old authority from them"
+            "! created a new TLS authority. Devices accept the old one until you give them \(folder.path)/tls.crt, give each server a new certificate, and remove the old authority from them; 'meshctl site renew-certificates --dry-run' lists the servers that are left"
         )
     }
 
@@ -69,6 +70,17 @@ struct TLSAuthority {
         do { return try X509Certificate(pem: pem) } catch {
             throw Failure("\(folder.path)/tls.crt: \(error)")
         }
+    }
+
+    /// Whether the issuer is an earlier authority of the same mesh. The names decide, because a
+    /// rebuilt directory lacks the old certificate: "Holdfast CA for MESH [ROOT VERSION]".
+    static func hasReplaced(issuerOf old: X509Certificate, _ authority: X509Certificate) -> Bool {
+        let own: [Substring] = (authority.commonName ?? "").split(separator: " ")
+        let issuer: [Substring] = (old.issuerName ?? "").split(separator: " ")
+        guard own.count == 5, own[0] == "Holdfast", let version = UInt32(own[4]),
+            issuer.joined(separator: " ").hasPrefix(own.dropLast().joined(separator: " "))
+        else { return false }
+        return (issuer.dropFirst(4).first.flatMap { UInt32($0) } ?? 1) < version
     }
 
     static func signer(in folder: KeyDirectory) throws -> CertificateSigner {

@@ -8,7 +8,9 @@ from pathlib import Path
 
 import pytest
 from harness import ExitCode, Server, eventually
+from harness.namespaces import isolated
 
+from ..enrolment.test_provisioning import Chain
 from ..fleet_file.test_fleet_file import fleet
 from ..upgrades.test_upgrades import package
 
@@ -109,6 +111,57 @@ def test_two_root_keys_suffice(sandbox, mesh, centre):
     assert refresh.returncode == ExitCode.DEGRADED
     assert "the enrol key is missing" in refresh.stdout
     check_that_the_new_keys_work(centre)
+
+
+@pytest.fixture
+def chain(sandbox):
+    with isolated():
+        yield Chain(sandbox)
+
+
+@pytest.mark.root
+def test_servers_are_listed_until_they_leave_the_replaced_tls_authority(sandbox, chain):
+    chain.apply(hosts=["york.example"])
+    chain.start_centre()
+    box = chain.box()
+    box.start()
+    chain.ctl("fleet", "apply", chain.online)
+    chain.wait_until_published()
+    chain.ctl("keys", "rotate", "all", "--confirm=acme", chain.online)
+    # A directory that was rebuilt from root keys has no copy of the old authority.
+    (retired,) = (sandbox.path / "keys").glob("tls-retired-*")
+    shutil.rmtree(retired)
+
+    def listed(*command):
+        result = chain.ctl(*command, chain.online, check=False)
+        return set(re.findall(r"(\S+) has a certificate of a replaced", result.stdout + result.stderr))
+
+    renew = ("site", "renew-certificates")
+    eventually(lambda: listed(*renew, "--dry-run") == {"hq/centre", "york/a"}, "both servers in the list")
+    assert chain.renew().returncode == chain.renew("--dry-run").returncode == ExitCode.DEGRADED
+    assert listed("fleet", "diff") == listed("fleet", "apply") == {"hq/centre", "york/a"}
+
+    for site, server, left in (("york", box, {"hq/centre"}), ("hq", chain.centre, set())):
+        chain.ctl("site", "certificate", site, f"--server={server.name}", chain.online)
+        shutil.copy(sandbox.path / f"{site}-{server.name}.pem", server.data / "ticket-tls.pem")
+        server.stop()
+        server.start()
+        eventually(lambda left=left: listed(*renew, "--dry-run") == left, f"the new certificate of {site}")
+    assert chain.certificate("york.example")
+    chain.ctl(*renew, chain.online)
+    chain.ctl("fleet", "diff", chain.online)
+
+    # A server with a certificate of its own is judged by that.
+    for host, is_lacking in (("other.example", True), ("york.example", False)):
+        chain.ctl("site", "certificate", "york", f"--host={host}", chain.online)
+        box.stop()
+        box.start("--http-tls-certificate=york.crt", "--http-tls-key=york.key")
+
+        def is_judged(is_lacking=is_lacking):
+            diff = chain.ctl("fleet", "diff", chain.online, check=False)
+            return "york/a lacks york.example" in diff.stdout + diff.stderr if is_lacking else diff.returncode == 0
+
+        eventually(is_judged, f"the verdict on {host}")
 
 
 def test_rotating_a_channel_refuses_the_old_key_and_keeps_its_releases(centre):

@@ -55,6 +55,11 @@ struct CertificateSection: FleetSection {
         var all: [Update] = []
         var warnings: Set<String> = []
         for site in try await sites() {
+            let hosts: [String] = file.sites[site.site]?.hosts ?? []
+            warnings.formUnion(
+                site.servers.compactMap {
+                    gap(on: $0, at: site.site, hosts, policy)
+                })
             guard let declared = file.sites[site.site] else { continue }
             // A list that the file omits stays declared until it is pruned.
             let kept: [String: String] =
@@ -97,6 +102,24 @@ struct CertificateSection: FleetSection {
         return sites
     }
 
+    /// Why a server needs a certificate that no renewal can give it.
+    private func gap(
+        on server: TLSCertificatesView.Server, at site: String, _ hosts: [String],
+        _ policy: RenewalPolicy
+    ) -> String? {
+        let name: String = "\(site)/\(server.node)"
+        guard let bytes = server.certificates, let own = try? X509Certificate(der: Array(bytes))
+        else {
+            return hosts.isEmpty
+                ? nil : "the 'hosts' were not compared on \(name): it has published no certificate"
+        }
+        if let text = policy.replacement(of: own, on: server.node, at: site) { return text }
+        let missing: [String] = hosts.filter { !X509Certificate.covers($0, der: own.der) }
+        guard !own.isFromTicket, !missing.isEmpty else { return nil }
+        return
+            "the certificate of \(name) lacks \(missing.joined(separator: ", ")); issue another with 'meshctl site certificate \(site)'"
+    }
+
     private func updates(
         at site: TLSCertificatesView.Site, toward names: SiteNames, of declared: FleetFile.Site,
         _ policy: RenewalPolicy, warnings: inout Set<String>
@@ -104,14 +127,10 @@ struct CertificateSection: FleetSection {
         let rules = TicketCertificates(authority: policy.authority)
         let profile: CertificateProfile = rules.profile(for: names)
         return site.servers.sorted { $0.node < $1.node }.compactMap { server in
-            // 'site renew-certificates' reports a certificate that cannot be read.
             guard let bytes = server.certificates,
-                let original = try? X509Certificate(der: Array(bytes)), original.isFromTicket
-            else {
-                let gap: String = "the 'hosts' of \(site.site) were not compared on every server"
-                if !declared.hosts.isEmpty { warnings.insert(gap) }
-                return nil
-            }
+                let original = try? X509Certificate(der: Array(bytes)), original.isFromTicket,
+                !TLSAuthority.hasReplaced(issuerOf: original, policy.authority)
+            else { return nil }
             if let warning = rules.shortfall(for: names) { warnings.insert(warning) }
             let latest: X509Certificate = policy.latest(of: original, at: site)
             // Mbed TLS gains nothing from a new intermediate until the authority is reissued.
