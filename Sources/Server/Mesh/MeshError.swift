@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Glibc
 public import MeshAPI
+internal import MeshBasics
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
@@ -30,6 +32,8 @@ public struct MeshError: Error, CustomStringConvertible {
         switch error {
         case let error as MeshError: self = error
         case let error as StoreError: self.init(error.code, error.description)
+        case let error as SystemError where error.code == ENOSPC || error.code == EDQUOT:
+            self.init(.diskFull, StoreError.diskFull.description)
         case let problem as Problem:
             self.init(ErrorCode(rawValue: problem.code) ?? .internalError, problem.detail)
         case let error as KeyError: self.init(.badKey, "\(error)")

@@ -90,7 +90,11 @@ final class APIHandler: RequestHandler {
         return true
     }
 
-    func response(for error: any Error) -> Response { Response(error: error) }
+    func response(for error: any Error) -> Response {
+        let response = Response(error: error)
+        if response.errorCode == ErrorCode.internalError.rawValue { disk.log(unexpected: error) }
+        return response
+    }
 
     func decorate(_ response: inout Response, for request: Request) {
         if let page = ConsoleResource.securityFields(for: request) {

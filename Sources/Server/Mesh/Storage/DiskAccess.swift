@@ -19,6 +19,11 @@ package struct DiskAccess: Sendable {
 
     package var waiters: DiskWaiters { monitor.waiters }
 
+    /// Logs an unexpected error, whose cause the response to the request hides.
+    package func log(unexpected error: any Error) {
+        store.report(operation: "answer a request", error: error)
+    }
+
     /// Runs service calls from memory alone, as an event loop must.
     ///
     /// - Parameter calls: must have no side effects, because they may be repeated.
