@@ -307,14 +307,21 @@ struct Rotate: KeyedCommand {
         }
         let delegation = try folder.makeDelegation(
             channel, epoch: known + 1, publishers: publishers, threshold: threshold ?? publishers)
-        Console.line("\(channel) epoch \(delegation.epoch)")
         // A shard that is down or stolen must not be able to prevent the rotation.
         let warning: String = "the old keys stay valid until the next release or rotation"
-        if let gap = rotation.gaps.first { throw Failure("\(gap), so \(warning)", code: 2) }
-        guard known > 0 else { return }
-        if let obstacle = try await rotation.retireKeys(in: folder, at: connection) {
-            Console.report("! \(warning): \(obstacle)")
+        if known > 0, rotation.gaps.isEmpty {
+            do {
+                let old = await PublishKeyRotation.oldServerWarning(at: try connection.client())
+                let obstacle: String? = try await rotation.retireKeys(in: folder, at: connection)
+                let text: String? = obstacle.map { "\(warning): \($0)" } ?? old
+                if let text { Console.report("! \(text)") }
+            } catch {
+                Console.report("! the old keys may still work; run the command again to finish")
+                throw error
+            }
         }
+        Console.line("\(channel) epoch \(delegation.epoch)")
+        if let gap = rotation.gaps.first { throw Failure("\(gap), so \(warning)", code: 2) }
     }
 }
 

@@ -46,12 +46,13 @@ struct SiteShutdown {
     }
 
     private func review(_ servers: [PeerView]) throws {
-        for server in servers where server.state != .away {
+        for server in servers {
             let name: String = "\(site)/\(server.node)"
             let version: [Int]? = server.version?.split(separator: ".").compactMap { Int($0) }
             if server.role == "central" || version?.lexicographicallyPrecedes([0, 5]) == true {
+                let kind: String = server.role == "central" ? "central" : "older than 0.5.0"
                 throw Failure(
-                    "\(name) is still reachable, and is central or older than 0.5.0; run 'meshctl leave' on it first, so that it hands off its data"
+                    "\(name) is \(kind), so nothing was done; run 'meshctl leave' on it first, so that it hands off its data, or 'meshctl revoke' if it is gone for good"
                 )
             }
         }

@@ -36,17 +36,24 @@ struct FleetStatus: AsyncParsableCommand {
     @OptionGroup var connection: Connection
 
     /// The servers of the last fleet file that are not members.
-    private func absentServers(of fleet: FleetOverview) -> [Row] {
+    private func absentServers(of fleet: FleetOverview, at client: NodeClient) async throws -> [Row]
+    {
         guard !fleet.isPartial else { return [] }
         let prefix: String = "server "
         let declared: [String] = FleetMemory(fleet.state).names.filter { $0.hasPrefix(prefix) }
             .map { String($0.dropFirst(prefix.count)) }
-        return Set(declared).subtracting(fleet.servers.map(\.name)).sorted().compactMap { name in
+        let absent: Set<String> = Set(declared).subtracting(fleet.servers.map(\.name))
+        guard !absent.isEmpty else { return [] }
+        let former: [PeerView] = try await client.quiet.peers().peers.filter { !$0.state.isMember }
+        let departed: Set<String> = Set(former.map { "\($0.site)/\($0.node)" })
+        return absent.sorted().compactMap { name in
             let parts: [String] = name.split(separator: "/").map(String.init)
             guard parts.count == 2 else { return nil }
+            let fate: String =
+                departed.contains(name) ? "has left or was revoked" : "has not joined"
             return Row(
                 site: parts[0], node: parts[1], settings: .pending,
-                reason: "it is in the fleet file, but has not joined", upgrade: nil, running: nil)
+                reason: "it is in the fleet file, but \(fate)", upgrade: nil, running: nil)
         }
     }
 
@@ -62,7 +69,7 @@ struct FleetStatus: AsyncParsableCommand {
                     reason: $0.settingsReason, upgrade: upgrades[$0.name]?.state,
                     running: upgrades[$0.name]?.running)
             }
-            let rows: [Row] = members + absentServers(of: fleet)
+            let rows: [Row] = try await members + absentServers(of: fleet, at: client)
             try output.list(rows, json: ["servers": rows], name: \.name) {
                 output.table(
                     ["SERVER"] + UpgradeStatus.atTerminal("RUNNING") + [

@@ -29,6 +29,7 @@ struct RevisionRecorder {
         revision.isComplete = true
         revision.plan = []
         try await mesh.sign(RevisionEntry(revision: revision, names: released).settings())
+        if steps.isEmpty { Console.report("recorded the file as a revision") }
     }
 
     /// Returns the last revision if this run continues it and removes only what it listed.

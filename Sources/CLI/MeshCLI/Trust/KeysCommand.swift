@@ -182,14 +182,26 @@ extension KeysCommand {
             }
             let next = try successor(
                 of: root, keeping: plan.allowlist, signers: signers, in: folder)
+            var warning: String?
+            if role == .all { warning = await PublishKeyRotation.oldServerWarning(at: client) }
             try plan.publishKeys?.createKeys(in: folder)
             try folder.write(next)
             Console.report(
                 "wrote version \(next.version) of the root document to \(folder.path)/root")
             try await install(next, from: folder, at: client)
             guard role == .all else { return }
-            try TLSAuthority.replace(in: folder, fleet: plan.fleet)
-            try await changeSecret(folder, next, after: served, client: client)
+            if let warning { Console.report("! \(warning)") }
+            do {
+                try TLSAuthority.replace(in: folder, fleet: plan.fleet)
+                try await changeSecret(folder, next, after: served, client: client)
+            } catch { throw unfinished(error) }
+        }
+
+        /// Says how to finish a rotation that the key directory already has, and returns the error.
+        private func unfinished(_ error: any Error) -> any Error {
+            let rest: String = role == .all ? ", and then this command again" : ""
+            Console.report("! old keys may still work; to finish, run 'meshctl keys send'\(rest)")
+            return error
         }
 
         /// Sends a new version. If another came first, the key directory takes that one instead.
@@ -200,7 +212,7 @@ extension KeysCommand {
                 // The first error stands unless the server proves that it has a rival version.
                 guard (error as? Problem)?.status != 403,
                     let rival = try? await client.rival(of: next, within: connection.timeout)
-                else { throw error }
+                else { throw unfinished(error) }
                 try folder.write(rival)
                 throw Failure(
                     "another rotation came first, so this one had no effect. \(folder.path) now has the server's version \(rival.version); run 'meshctl keys refresh', and rotate again"

@@ -37,9 +37,11 @@ struct RotationCapacity {
             )
         }
         let outdated: [String]
-        do { outdated = try await Self.outdatedServers(PartitionClients(client)) } catch
-            where isForced
-        {
+        do {
+            outdated = try await Self.outdatedServers(PartitionClients(client)) {
+                Self.legacyVersions.contains($0)
+            }
+        } catch  where isForced {
             let reason: String = Failure.message(of: error)
             return Console.line("! \(cause), but their servers cannot be listed: \(reason)")
         }
@@ -54,12 +56,14 @@ struct RotationCapacity {
     }
 
     /// The members that no shard knows to be upgraded.
-    private static func outdatedServers(_ partitions: PartitionClients) async throws -> [String] {
+    static func outdatedServers(_ partitions: PartitionClients, isOld: (String) -> Bool)
+        async throws -> [String]
+    {
         var peers: [PeerView] = []
         for client in partitions.all { peers += try await client.peers().peers }
         return Dictionary(grouping: peers, by: \.id).values.compactMap { views -> String? in
             let versions: [String] = views.compactMap(\.version)
-            guard let peer = views.first, versions.allSatisfy(legacyVersions.contains),
+            guard let peer = views.first, versions.allSatisfy(isOld),
                 views.allSatisfy({ $0.state.isMember })
             else { return nil }
             return "\(peer.site)/\(peer.node)  \(versions.max() ?? "release unknown")"

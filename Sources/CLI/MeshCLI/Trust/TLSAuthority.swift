@@ -61,7 +61,7 @@ struct TLSAuthority {
         }
         _ = try TLSAuthority(folder, constraints: constraints)
         Console.report(
-            "! created a new TLS authority. Devices accept the old one until you give them \(folder.path)/tls.crt, give each server a new certificate, and remove the old authority from them; 'meshctl site renew-certificates --dry-run' lists the servers that are left"
+            "! created a new TLS authority. If devices trust an earlier one, they accept it until you give them \(folder.path)/tls.crt, give each server a new certificate, and remove the old authority from them; 'meshctl site renew-certificates --dry-run' lists the servers that are left"
         )
     }
 

@@ -16,7 +16,7 @@ struct RotationExpulsion: CustomStringConvertible {
     var message: String { "\(server) was \(Self.reason), so it cannot write or link" }
 
     var advice: String {
-        "keep its data directory, which may hold the only copy of its writes; to readmit it, run at the centre: meshctl keys rotate enrol --include \(server)"
+        "keep its data directory, which may hold the only copy of its writes; if it is yours, readmit it by running at the centre: meshctl keys rotate enrol --include \(server)"
     }
 
     /// This equals the line in the status, which `meshctl check` looks up by its beginning.

@@ -77,8 +77,15 @@ def test_a_server_that_left_stays_gone_after_restarts(sandbox, centre):
 def test_closing_a_site_succeeds_after_all_its_servers_left(centre):
     till = centre.add("till", "s1")
     centre.wait_for_states("till", "alive")
+    sites = {"s1": {"servers": ["till", "spare"]}}
+    (centre.sandbox.path / "fleet.yaml").write_text(json.dumps({"sites": sites, "seeds": [centre.address]}))
+    centre.ctl("fleet", "apply", "--keys=keys", "--confirm=test")
     till.ctl("leave")
     centre.wait_for_states("till", "left")
+    rows = json.loads(centre.attempt("fleet", "status", "-o", "json").stdout)["servers"]
+    reasons = {row["node"]: row.get("reason") for row in rows}
+    assert "has left or was revoked" in reasons["till"]
+    assert "has not joined" in reasons["spare"]
     assert "s1 is closed" in centre.ctl("site", "close", "s1", "--keys=keys", "--confirm=s1").stderr
     assert centre.states("till") == ["left"]
 

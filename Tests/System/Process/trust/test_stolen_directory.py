@@ -175,7 +175,13 @@ def test_rotating_a_channel_refuses_the_old_key_and_keeps_its_releases(centre):
     # Later rotations do not bring back a rollback that one has excluded.
     (name,) = re.findall(r"(\w+)  web 1\.5,", centre.ctl("keys", "rotate", "all", "--dry-run").stdout)
     centre.ctl("keys", "rotate", "all", f"--exclude={name}", "--confirm=test")
-    centre.ctl("content", "rotate", "web")
+    # The server cannot save the root document while a folder has the name of its temporary file.
+    (centre.data / "root.new").mkdir()
+    failed = centre.ctl("content", "rotate", "web", check=False)
+    assert failed.returncode != ExitCode.SUCCESS and failed.stdout == ""
+    assert "the old keys may still work; run the command again" in failed.stderr
+    (centre.data / "root.new").rmdir()
+    assert "before 0.5.0" not in centre.ctl("content", "rotate", "web").stderr
     assert "web 1.5," not in centre.ctl("keys", "rotate", "all", "--dry-run").stdout
     wait_for_page(centre, "two")
 
