@@ -139,10 +139,11 @@ def check_clients(host: Host) -> None:
     host.publish("90.5.1", {"usr/bin/meshd": f"exec meshd.real {flags}"})
     host.expect_run(version, "failed", f"url_failing; restored {version}")
     say("so is one whose tills fail only later, during the hold")
-    flags = "--http-plaintext --http-listen 0.0.0.0:7373 --http-urls http://10.77.0.10:7373"
+    # The server takes the URL for a proxy's, until its host has that address.
+    flags = flags.replace("10.77.0.10", "10.77.0.11")
     host.publish("90.5.2", {"usr/bin/meshd": f"exec meshd.real {flags}"}, flags="--stage site:hq --hold 1h")
     host.expect_run("90.5.2", "installed", keeps_packages=True)
-    run("ip", "address", "del", "10.77.0.10/32", "dev", "lo")
+    run("ip", "address", "add", "10.77.0.11/32", "dev", "lo")
     wait_for("the halt", lambda: json.loads(host.sh("meshctl upgrade status -o json || true"))["is_halted"])
     host.expect_run(version, "failed", f"url_failing; restored {version}")
 
