@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshContent
 internal import MeshEngine
 internal import MeshHealth
 internal import MeshMembership
@@ -28,10 +29,11 @@ struct IssueReporter: Sendable {
         let siteAndCentre: [Certificate] = stored.certificates.filter {
             $0.ticket.isCentral || $0.ticket.site == ticket.site
         }
-        // A central server's issues are shown only by other central servers, and there may be none.
-        if ticket.isCentral, siteAndCentre.count < 2 { return [] }
         let health = await HealthSnapshot(
             sources, stored: stored, contentState: content, certificates: siteAndCentre)
-        return IssueReport.issues(of: health.assessment, uptime: sources.clock.uptime)
+        let issues = IssueReport.issues(of: health.assessment, uptime: sources.clock.uptime)
+        // No server shows the issues of the only central one, but its own stage's hold reads these.
+        let isOnlyCentre: Bool = ticket.isCentral && siteAndCentre.count < 2
+        return issues.filter { !isOnlyCentre || StepVerdict.clientIssues.contains($0.code) }
     }
 }
