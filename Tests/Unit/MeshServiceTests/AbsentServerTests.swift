@@ -10,9 +10,9 @@ import Testing
 
 extension TestNode {
     /// Stores an entry as `fleet apply` does. One that is complete releases its names.
-    fileprivate func record(_ names: [String], daysAgo: UInt64, isComplete: Bool = false)
-        async throws
-    {
+    fileprivate func record(
+        _ names: [String], daysAgo: UInt64, after heads: [FleetChange], isComplete: Bool = false
+    ) async throws -> [FleetChange] {
         try await advance(by: .milliseconds(1))
         let time: UInt64 = clock.wallMilliseconds - daysAgo * 86_400_000
         let revision: String = #"{"time_ms":\#(time),"is_complete":\#(isComplete)}"#
@@ -23,8 +23,10 @@ extension TestNode {
         ]
         let change = FleetChange(
             .declaration(Declaration(topic: "applied", subject: .fleet, values: values)),
-            created: clock.wallMilliseconds, key: mesh.enrol, mesh: mesh.root.meshID)
+            replacing: heads, created: clock.wallMilliseconds, key: mesh.enrol,
+            mesh: mesh.root.meshID)
         _ = try await node.trust.fleetChanges.submit(change.encoded)
+        return [change]
     }
 
     fileprivate func waitForAbsent(_ names: [String]) async throws {
@@ -38,14 +40,16 @@ extension TestNode {
 @Suite struct `A declared server that has never joined` {
     @Test func `is an issue after a week, until the file omits it`() async throws {
         try await TestNode.run { centre in
-            try await centre.record(["server hq/centre", "server york/a"], daysAgo: 7)
-            try await centre.record(["server hull/a"], daysAgo: 6)
+            let names = ["server hq/centre", "server york/a"]
+            let first = try await centre.record(names, daysAgo: 7, after: [])
+            let second = try await centre.record(["server hull/a"], daysAgo: 6, after: first)
             try await centre.waitForAbsent(["york/a"])
             let sites: [SiteView] = try await centre.node.fleet.sites().sites
             #expect(sites.map(\.site) == ["york", "hq"])
             #expect(sites.first?.state == .troubled)
 
-            try await centre.record(["server york/a"], daysAgo: 0, isComplete: true)
+            _ = try await centre.record(
+                ["server york/a"], daysAgo: 0, after: second, isComplete: true)
             try await centre.waitForAbsent([])
         }
     }
