@@ -174,6 +174,8 @@ public struct FeedEvent: Codable, Sendable {
     public var sequence: UInt64?
     /// Milliseconds since 1970 on the writer's clock.
     public var writtenMs: UInt64?
+    /// The name of the token that wrote this version; nil if it was written without one.
+    public var writer: String?
     /// The `Mesh-Origin` of the write, if no other write contributes to this change.
     public var origin: String?
     /// When the key expires by its writer's clock, in RFC 3339; nil if it is permanent.
@@ -187,7 +189,7 @@ public struct FeedEvent: Codable, Sendable {
 
     enum CodingKeys: String, CodingKey {
         case type, id, scope, namespace, site, key, merge, deleted, text, base64, etag, siblings
-        case author, life, sequence, origin, numbers, erased, expires, removal
+        case author, life, sequence, origin, numbers, erased, expires, removal, writer
         case contentType = "content_type"
         case writtenMs = "written_ms"
     }

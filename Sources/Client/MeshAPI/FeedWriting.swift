@@ -74,6 +74,7 @@ extension FeedEvent {
             writer.member("site", site)
             writer.member("text", text)
             writer.member("type", type.rawValue)
+            writer.member("writer", self.writer)
             writer.member("written_ms", writtenMs)
         }
     }

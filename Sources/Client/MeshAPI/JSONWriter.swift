@@ -157,6 +157,7 @@ extension RecordView {
             writer.member("text", text)
             writer.member("twin", twin)  // Whether another log entry has the same key.
             if isJSON { writer.member("value", json: text) }
+            writer.member("writer", self.writer)
             writer.member("written_ms", writtenMs)
         }
     }

@@ -24,6 +24,8 @@ public struct QueryResult<Value: Decodable & Sendable>: Decodable, Sendable {
         public let twin: Bool?
         /// Milliseconds since 1970 by the writer's clock. Servers before 0.3.0 omit it.
         public let writtenMs: UInt64?
+        /// The name of the token that wrote this version; nil if it was written without one.
+        public let writer: String?
         /// Servers before 0.3.0 omit it.
         public let contentType: String?
         /// When the key expires by its writer's clock, in RFC 3339; nil if it is permanent.
@@ -39,6 +41,7 @@ public struct QueryResult<Value: Decodable & Sendable>: Decodable, Sendable {
 
         private enum CodingKeys: String, CodingKey {
             case key, site, etag, numbers, siblings, twin, expires, value, text, base64, joined
+            case writer
             case writtenMs = "written_ms"
             case contentType = "content_type"
         }
@@ -56,6 +59,7 @@ public struct QueryResult<Value: Decodable & Sendable>: Decodable, Sendable {
             siblings = try optional(.siblings)
             twin = try optional(.twin)
             writtenMs = try optional(.writtenMs)
+            writer = try optional(.writer)
             contentType = try optional(.contentType)
             expires = try optional(.expires)
             text = try optional(.text)

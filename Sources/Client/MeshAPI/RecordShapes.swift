@@ -84,6 +84,8 @@ public struct RecordView: Codable, Sendable {
     public var sequence: UInt64
     /// Milliseconds since 1970 by the writer's clock.
     public var writtenMs: UInt64
+    /// The name of the token that wrote this version; nil if it was written without one.
+    public var writer: String?
     /// The number of concurrent versions beside this one.
     public var siblings: Int
     /// True for a log entry that shares its key with another entry.
@@ -114,7 +116,7 @@ public struct RecordView: Codable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case scope, key, contentType, text, base64, etag, deleted, author, sequence, writtenMs
         case siblings, twin, field, cursor, id, life, merge, origin, numbers, cause, removal,
-            expires
+            expires, writer
     }
 
     /// Creates a version.

@@ -44,15 +44,21 @@ package struct FieldExtractor: Sendable {
         var elementDepths: [Int: Int] = [:]
     }
 
-    /// `_value`, then the fields outside lists.
+    /// `_value`, then the declared fields outside lists, then the metadata.
     package let fields: [IndexDefinition.Field]
+    /// The number of leading `fields` that come from the JSON value.
+    package let valueFieldCount: Int
     package let lists: [List]
     /// The result for a record that has none of the fields.
     private let empty: ExtractedFields
     private var root = Node()
 
-    package init(_ definition: IndexDefinition) {
-        fields = [.init(.value)] + definition.fields.filter { $0.path.list == nil }
+    /// - Parameter metadata: those of `IndexDefinition.metadata` to add, unless they are declared.
+    package init(_ definition: IndexDefinition, metadata: [IndexDefinition.Field] = []) {
+        let declared: [IndexDefinition.Field] = definition.fields.filter { $0.path.list == nil }
+        let added: [IndexDefinition.Field] = metadata.filter { !definition.declares($0.path) }
+        fields = [IndexDefinition.Field(.value)] + declared + added
+        valueFieldCount = 1 + declared.count
         lists = definition.fields.compactMap(\.path.list).distinct.map { path in
             List(path: path, fields: definition.fields.filter { $0.path.list == path })
         }
@@ -60,7 +66,7 @@ package struct FieldExtractor: Sendable {
             fields: Array(repeating: Cell(.null, .missing), count: fields.count),
             elements: Array(repeating: [], count: lists.count),
             texts: Array(repeating: "", count: definition.texts.count))
-        for (index, field) in fields.enumerated() {
+        for (index, field) in fields.prefix(valueFieldCount).enumerated() {
             // A counter is an object with the member `value`.
             root.update(index == 0 ? ["value"] : field.path.names) { $0.fields.append(index) }
         }
@@ -87,6 +93,19 @@ package struct FieldExtractor: Sendable {
             try json.end()
             return found
         } catch { return empty }
+    }
+
+    /// Extracts a record's fields, including its metadata.
+    package func extract(_ bytes: [UInt8], writtenMs: Int64, writer: String?) -> ExtractedFields {
+        var found: ExtractedFields = extract(bytes)
+        for index in valueFieldCount..<fields.count {
+            if fields[index].path == .written {
+                found.fields[index] = Cell(.integer(writtenMs), .plain)
+            } else if let writer {
+                found.fields[index] = Cell(.text(writer), .plain)
+            }
+        }
+        return found
     }
 
     /// Reads a member's value. Each element of an array is indexed under the member's path.

@@ -16,8 +16,10 @@ package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
     package static let site = FieldPath(list: nil, names: ["_site"])
     /// The whole value if it is not an object, and otherwise its member `value`, as in a counter.
     package static let value = FieldPath(list: nil, names: ["_value"])
-    /// The time of the write, in milliseconds since 1970. Only a scan provides it.
+    /// The time of the write, in milliseconds since 1970.
     package static let written = FieldPath(list: nil, names: ["_written_ms"])
+    /// The name of the token that wrote the record; missing if it was written without one.
+    package static let writer: FieldPath = FieldPath(list: nil, names: ["_writer"])
 
     package init(list: [String]?, names: [String]) {
         self.list = list
@@ -61,7 +63,7 @@ package struct FieldPath: Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Whether the field can be queried without being listed in an index definition.
+    /// Whether the name is reserved. An index may declare those of `IndexDefinition.metadata`.
     package var isBuiltIn: Bool { self == .key || self == .site || self == .value }
 
     /// The form that `init` parses.

@@ -11,11 +11,13 @@ package struct FieldWarning: Hashable, Sendable {
         case localDate = "local_date"
         case ambiguousNumber = "ambiguous_number"
         case ambiguousName = "ambiguous_name"
+        case duplicateKey = "duplicate_key"
     }
 
     package let code: Code
     package let field: String
-    /// The number of affected records among all that this server stores in the namespace.
+    /// The number of affected records among all that this server stores in the namespace. A query
+    /// counts only the duplicates that it has read.
     package let count: Int?
     package let message: String
 
@@ -36,6 +38,17 @@ package struct FieldWarning: Hashable, Sendable {
             self.init(.invalidOperand, field: field, message: message + "numbers like 1299.50")
         default: return nil
         }
+    }
+
+    /// A warning that a total covers `count` further entries of log keys; nil if there are none.
+    package init?(duplicates count: Int, in namespace: String) {
+        guard count > 0 else { return nil }
+        let entries: String = count == 1 ? "1 entry" : "\(count) entries"
+        self.init(
+            .duplicateKey, field: FieldPath.key.title, count: count,
+            message:
+                "\(namespace) has \(entries) with the key of another entry, so this total may count a key more than once (see: meshctl conflicts \(namespace))"
+        )
     }
 
     package var json: String {
@@ -63,7 +76,14 @@ package struct FieldStatistics: Sendable {
     }
 
     package func warnings(for uses: [FieldUse]) -> [FieldWarning] {
-        uses.flatMap { operandWarnings($0) + valueWarnings($0) }.distinct
+        uses.flatMap { nameWarnings($0.path) + operandWarnings($0) + valueWarnings($0) }.distinct
+    }
+
+    private func nameWarnings(_ path: FieldPath) -> [FieldWarning] {
+        guard definition.hidesMetadata(path) else { return [] }
+        let message: String =
+            "the index of \(namespace) declares '\(path)', so it is a member of the value, which a client can set; remove it from the index to use the built-in field"
+        return [FieldWarning(.ambiguousName, field: path.title, message: message)]
     }
 
     private func operandWarnings(_ use: FieldUse) -> [FieldWarning] {

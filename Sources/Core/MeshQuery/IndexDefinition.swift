@@ -53,6 +53,10 @@ package struct IndexDefinition: Hashable, Sendable {
         case trigrams
     }
 
+    /// The fields that every record has beside its key, site and value. An index that declares a
+    /// field of the same name sees that member of the value instead.
+    package static let metadata: [Field] = [Field(.written, .number), Field(.writer, .text)]
+
     package let fields: [Field]
     /// The fields that full-text search covers.
     package let texts: [FieldPath]
@@ -164,8 +168,15 @@ package struct IndexDefinition: Hashable, Sendable {
         switch path {
         case .key, .site: .text
         case .value: .any
-        default: fields.first { $0.path == path }?.kind
+        default: (fields.first { $0.path == path } ?? Self.metadata.first { $0.path == path })?.kind
         }
+    }
+
+    package func declares(_ path: FieldPath) -> Bool { fields.contains { $0.path == path } }
+
+    /// Whether a declared field takes the name of one of `metadata`.
+    package func hidesMetadata(_ path: FieldPath) -> Bool {
+        declares(path) && Self.metadata.contains { $0.path == path }
     }
 }
 

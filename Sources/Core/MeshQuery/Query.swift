@@ -127,8 +127,9 @@ package struct Query: Hashable, Sendable {
             _ namespace: String, uses: [FieldUse], wantsText: Bool, in definition: IndexDefinition?
         ) {
             self.namespace = namespace
-            self.uses = uses.filter { !$0.path.isBuiltIn && definition?.kind(of: $0.path) == nil }
-            needsText = wantsText && definition?.texts.isEmpty ?? true
+            let index: IndexDefinition = definition ?? IndexDefinition(fields: [])
+            self.uses = uses.filter { index.kind(of: $0.path) == nil }
+            needsText = wantsText && index.texts.isEmpty
             if self.uses.isEmpty, !needsText { return nil }
         }
 

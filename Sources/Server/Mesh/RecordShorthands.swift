@@ -13,6 +13,8 @@ public struct MeshValue: Sendable {
     public let version: String
     /// The number of other values that were written concurrently with this one.
     public let siblings: Int
+    /// The name of the token that wrote this version; nil if it was written without one.
+    public let writer: String?
 }
 
 /// Shorthands for `records`.
@@ -56,7 +58,7 @@ extension MeshNode {
                 .versions(of: try RecordKey(key), in: namespace, site: site, as: .local).value.map {
                     MeshValue(
                         body: $0.body, contentType: $0.contentType, version: $0.version,
-                        siblings: $0.siblings)
+                        siblings: $0.siblings, writer: $0.writer)
                 }
         } catch { throw MeshError(error) }
     }

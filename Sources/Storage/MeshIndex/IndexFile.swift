@@ -12,7 +12,7 @@ struct IndexFile {
     struct Outdated: Error {}
 
     /// The layout of the tables and the version of ICU. A file with another value is rebuilt.
-    private static var format: Int32 { 2 << 24 | Collation.libraryVersion }
+    private static var format: Int32 { 3 << 24 | Collation.libraryVersion }
 
     /// The catalogue of indexed namespaces. `whole` is 1 once the backfill is complete.
     private static let schema: String = """

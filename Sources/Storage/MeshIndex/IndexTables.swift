@@ -26,11 +26,14 @@ struct IndexTables: Sendable {
     let audience: String
     let extractor: FieldExtractor
 
-    init(number: Int64, _ definition: IndexDefinition, audience: String) {
+    init(
+        number: Int64, _ definition: IndexDefinition, audience: String,
+        metadata: [IndexDefinition.Field] = IndexDefinition.metadata
+    ) {
         self.number = number
         self.definition = definition
         self.audience = audience
-        extractor = FieldExtractor(definition)
+        extractor = FieldExtractor(definition, metadata: metadata)
     }
 
     /// One row for each record, and for each entry of a log.
@@ -95,6 +98,7 @@ struct IndexTables: Sendable {
                 entry INTEGER NOT NULL, \(columns(extractor.fields)), counted)
             """,
             "CREATE UNIQUE INDEX \(rows)_key ON \(rows)(key, site, entry)",
+            "CREATE INDEX \(rows)_duplicate ON \(rows)(key, site, entry) WHERE entry > 0",
             "CREATE TABLE \(members)(doc INTEGER, field INTEGER, f \(collate), s)",
             "CREATE INDEX \(members)_doc ON \(members)(doc)",
             "CREATE INDEX \(members)_f ON \(members)(field, f)",
@@ -138,6 +142,22 @@ struct IndexTables: Sendable {
     func delete(_ db: Database) throws {
         try drop(db)
         try db.run("DELETE FROM namespace WHERE number = ?", .int(number))
+    }
+
+    /// Counts the log entries that have the key of an earlier one. It reads only those keys.
+    ///
+    /// - Parameter matches: a table with the `id` of each row to consider; nil for all rows.
+    func duplicateCount(among matches: String? = nil, _ db: Database) throws -> Int {
+        let all: String =
+            "SELECT count(*) FROM \(rows) d INDEXED BY \(rows)_duplicate WHERE d.entry > 0"
+        guard let matches else { return try db.integer(all) }
+        return try db.integer(
+            """
+            \(all) AND +d.id IN (SELECT id FROM \(matches)) AND EXISTS (
+                SELECT 1 FROM \(rows) o INDEXED BY \(rows)_key
+                WHERE o.key = d.key AND o.site = d.site AND o.entry < d.entry
+                AND +o.id IN (SELECT id FROM \(matches)))
+            """)
     }
 
     func statistics(of namespace: String, _ db: Database) throws -> FieldStatistics {

@@ -36,7 +36,7 @@ struct IndexWriter {
         let name = KeyName(scope: scope, key: key)
         try remove(Self.rowKey(of: name))
         for (entry, version) in (state?.listed ?? []).enumerated() {
-            try add(tables.extractor.extract(version.record.body), of: name, entry: entry)
+            try add(tables.extractor.extract(version.record), of: name, entry: entry)
         }
     }
 
@@ -140,5 +140,11 @@ struct IndexWriter {
     private func insert(_ table: String, _ values: [SQLValue]) throws {
         let morePlaceholders = String(repeating: ",?", count: values.count - 1)
         try db.run("INSERT INTO \(table) VALUES(?\(morePlaceholders))", list: values)
+    }
+}
+
+extension FieldExtractor {
+    func extract(_ record: Record) -> ExtractedFields {
+        extract(record.body, writtenMs: Int64(record.stamp.milliseconds), writer: record.writer)
     }
 }

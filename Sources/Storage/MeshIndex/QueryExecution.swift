@@ -54,7 +54,10 @@ extension FieldIndex {
             : scans.take(resumedBy: query)
         try scan.runSlice(in: store)
         var result: ResultPage = try scan.candidates.page(from: store)
-        if query.wantsTotal { result.total = scan.candidates.matchCount }
+        if query.wantsTotal {
+            result.total = scan.candidates.matchCount
+            result.warn(ofDuplicates: scan.candidates.duplicateCount, in: query.namespace)
+        }
         if !scan.isFinished { result.next = nil }
         result.scan = (scan.readCount, scan.isFinished ? nil : scans.pause(scan, of: query))
         return result
@@ -76,6 +79,12 @@ extension FieldIndex {
             try await read(spec) { index, db, _ in
                 try index.tables.statistics(of: spec.namespace, db)
             }
+        }
+    }
+
+    func duplicateCount(of spec: IndexSpec) async throws -> Int {
+        try await translatingErrors(in: spec.namespace) {
+            try await read(spec) { index, db, _ in try index.tables.duplicateCount(db) }
         }
     }
 

@@ -35,6 +35,10 @@ package struct ResultPage: Sendable {
     /// How many records a scan has read, and its token if the result is still provisional.
     package var scan: (read: Int, resume: String?)?
     var indexUse: IndexUse?
+
+    mutating func warn(ofDuplicates count: Int, in namespace: String) {
+        if let warning = FieldWarning(duplicates: count, in: namespace) { warnings.append(warning) }
+    }
 }
 
 /// Finds a query's matches in the SQLite index, and then loads the records from the store. In the
@@ -84,6 +88,10 @@ struct QueryRun {
         if query.wantsTotal || !query.facets.isEmpty || query.join != nil {
             let total: Int = try storeMatches()
             result.total = total
+            if query.wantsTotal || !query.facets.isEmpty {
+                let count: Int = try tables.duplicateCount(among: "temp.hit", db)
+                result.warn(ofDuplicates: count, in: query.namespace)
+            }
             result.facets = try query.facets.map { ($0, try facetCounts(of: $0, matches: total)) }
             rows = try search.rows(
                 from: "FROM temp.hit x CROSS JOIN \(tables.rows) d WHERE d.id = x.id")

@@ -11,11 +11,16 @@ package protocol RowSink {
 }
 
 package struct SQLCall: Sendable {
+    /// The results of the SQL functions `caller()` and `caller_name()`.
+    package typealias Caller = (writer: String, name: String)
+
     let sql: String
     let arguments: [Scalar]
     let timeout: Duration
     /// A stored statement may predate the rule that double quotes always name a column.
     let isStored: Bool
+    /// Nil for a client without a token.
+    package var caller: Caller?
 
     package init(_ sql: String, arguments: [Scalar], timeout: Duration, isStored: Bool) {
         (self.sql, self.arguments, self.timeout, self.isStored) = (
@@ -57,10 +62,16 @@ extension FieldIndex {
                 )
             }
             let tables = try specs.mapValues { try follower.completeIndex($0).index.tables }
-            let sandbox = try SQLSandbox(path, tables, within: call.timeout)
+            let sandbox = try SQLSandbox.open(path, tables, for: call)
             var warnings: [FieldWarning] = try sandbox.run(call, into: &sink, admit: admit)
             warnings += call.arguments.compactMap { FieldWarning(aboutOperand: $0) }
             for (namespace, spec) in specs.sorted(by: { $0.key < $1.key }) {
+                if sandbox.computesTotal, sandbox.namespacesRead.contains(namespace) {
+                    let count: Int = try await duplicateCount(of: spec)
+                    if let warning = FieldWarning(duplicates: count, in: namespace) {
+                        warnings.append(warning)
+                    }
+                }
                 guard let columns = sandbox.columnsRead[namespace] else { continue }
                 warnings += try await statistics(of: spec).warnings(
                     for: columns.map { .init($0.path, .any) })

@@ -31,7 +31,7 @@ package enum SQLRehearsal {
             try index.create(database)
             tables[name] = index
         }
-        let sandbox = try SQLSandbox(path, tables, within: timeout)
+        let sandbox = try SQLSandbox.open(path, tables, for: call)
         do { try sandbox.rehearse(call) } catch let refusal as SQLSandboxError {
             return refusal.reason
         }

@@ -41,8 +41,34 @@ final class SQLSandbox {
     private(set) var namespacesRead: Set<String> = []
     /// The columns that the statement uses, by namespace.
     private(set) var columnsRead: [String: [SQLView.Column]] = [:]
+    /// The functions that the statement calls.
+    private var functionsCalled: Set<String> = []
+    private var caller: SQLCall.Caller?
 
-    init(_ path: String, _ indexes: [String: IndexTables], within time: Duration) throws {
+    /// Whether the statement counts or adds up rows.
+    var computesTotal: Bool { !functionsCalled.isDisjoint(with: ["avg", "count", "sum", "total"]) }
+
+    /// Opens a sandbox whose views have the built-in fields that a statement needs.
+    ///
+    /// A view cannot hide a column from `*`. It therefore gains a built-in field only for a
+    /// statement that names the field and cannot be prepared without it.
+    static func open(_ path: String, _ indexes: [String: IndexTables], for call: SQLCall) throws
+        -> SQLSandbox
+    {
+        let plain = try SQLSandbox(path, indexes, within: call.timeout)
+        let named: [FieldPath] = SQLView.builtInFields(namedIn: call.sql)
+        if named.isEmpty { return plain }
+        try plain.allowDoubleQuotedStrings(false)
+        do { sqlite3_finalize(try plain.prepare(call.sql)) } catch is SQLSandboxError {
+            return try SQLSandbox(path, indexes, adding: named, within: call.timeout)
+        }
+        return plain
+    }
+
+    init(
+        _ path: String, _ indexes: [String: IndexTables], adding builtIn: [FieldPath] = [],
+        within time: Duration
+    ) throws {
         let (seconds, atto) = time.components
         deadline =
             Self.clock + UInt64(clamping: seconds) * 1_000_000_000
@@ -52,11 +78,16 @@ final class SQLSandbox {
         // This must come first, because changing it drops all temporary views.
         try run("PRAGMA temp_store = MEMORY")
         Collation.install(in: connection)
+        try installCallerFunctions()
         let sorted = indexes.sorted { $0.key < $1.key }
-        for (name, index) in sorted { try create(SQLView(name, index)) }
+        for (name, index) in sorted {
+            try create(SQLView(name, index).adding(builtIn, of: index))
+        }
         for (name, index) in sorted {
             let lists = index.extractor.lists.indices
-            for list in lists { try create(SQLView(name, index, list: list)) }
+            for list in lists {
+                try create(SQLView(name, index, list: list).adding(builtIn, of: index))
+            }
             for table in [index.rows] + lists.map(index.elements) { tables[table] = name }
         }
         // The transaction keeps the root pages that are read here valid for the statement.
@@ -144,6 +175,44 @@ final class SQLSandbox {
             reason: sqlite3_errmsg(connection).map { String(cString: $0) } ?? "out of memory")
     }
 
+    // MARK: The caller
+
+    private func installCallerFunctions() throws {
+        let flags: Int32 = SQLITE_UTF8 | SQLITE_DETERMINISTIC
+        let sandbox: UnsafeMutableRawPointer = Unmanaged.passUnretained(self).toOpaque()
+        let codes: [Int32] = [
+            sqlite3_create_function(
+                connection, "caller", 0, flags, sandbox,
+                { context, _, _ in SQLSandbox.returnCaller(to: context, isBare: false) }, nil, nil),
+            sqlite3_create_function(
+                connection, "caller_name", 0, flags, sandbox,
+                { context, _, _ in SQLSandbox.returnCaller(to: context, isBare: true) }, nil, nil),
+        ]
+        guard codes.allSatisfy({ $0 == SQLITE_OK }) else { throw lastError() }
+    }
+
+    private static func returnCaller(to context: OpaquePointer?, isBare: Bool) {
+        guard let sandbox = sqlite3_user_data(context),
+            let caller = Unmanaged<SQLSandbox>.fromOpaque(sandbox).takeUnretainedValue().caller
+        else { return sqlite3_result_null(context) }
+        let text: String = isBare ? caller.name : caller.writer
+        let transient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
+        sqlite3_result_text(context, text, Int32(clamping: text.utf8.count), transient)
+    }
+
+    /// Refuses a statement that would trust a `_writer` which comes from a record's value.
+    private func checkWriterColumns() throws {
+        if functionsCalled.isDisjoint(with: ["caller", "caller_name"]) { return }
+        for (namespace, columns) in columnsRead {
+            for column in columns where column.isForgeableWriter {
+                throw SQLSandboxError(
+                    reason:
+                        "the index of \(namespace) declares '\(column.path)', which a client can set, so it cannot identify the caller; remove it from the index"
+                )
+            }
+        }
+    }
+
     // MARK: Authorization and limits
 
     /// These functions use bounded memory and have no access to the host.
@@ -152,7 +221,7 @@ final class SQLSandbox {
         "ifnull", "instr", "julianday", "lag", "last_value", "lead", "length", "like", "glob",
         "lower", "ltrim", "max", "min", "nth_value", "ntile", "nullif", "rank", "round",
         "row_number", "rtrim", "strftime", "substr", "substring", "sum", "time", "total", "trim",
-        "typeof", "unixepoch", "upper", "cume_dist", "percent_rank",
+        "typeof", "unixepoch", "upper", "cume_dist", "percent_rank", "caller", "caller_name",
     ]
 
     private static func authorize(
@@ -167,6 +236,7 @@ final class SQLSandbox {
         case SQLITE_SELECT, SQLITE_RECURSIVE: return SQLITE_OK
         case SQLITE_FUNCTION:
             let function = second.map { String(cString: $0).lowercased() } ?? ""
+            sandbox.functionsCalled.insert(function)
             return allowedFunctions.contains(function) ? SQLITE_OK : SQLITE_DENY
         case SQLITE_READ:
             if name.lowercased().hasPrefix("sqlite_") { return SQLITE_DENY }
@@ -206,6 +276,7 @@ final class SQLSandbox {
     func run(
         _ call: SQLCall, into sink: inout some RowSink, admit: (Set<String>) throws -> Void
     ) throws -> [FieldWarning] {
+        caller = call.caller
         var warnings: [FieldWarning] = []
         let statement: OpaquePointer
         // SQLite would read a misspelt name in double quotes as a string. Only a stored statement,
@@ -278,6 +349,7 @@ final class SQLSandbox {
             )
         }
         try checkOpenedTables(call.sql)
+        try checkWriterColumns()
     }
 
     private func bind(_ value: Scalar, _ index: Int32, statement: OpaquePointer) {

@@ -9,9 +9,14 @@ struct SQLView {
         let name: String
         let source: String
         let path: FieldPath
+        /// Whether the column is called `_writer`, but holds a member of the value.
+        let isForgeableWriter: Bool
         /// A field that this column's name shadows, and the name of that field's own column.
         var shadows: (path: FieldPath, name: String)?
     }
+
+    private static let builtIn: [FieldPath] =
+        [.key, .site, .value] + IndexDefinition.metadata.map(\.path)
 
     let namespace: String
     /// The preferred name. `SQLSandbox` changes it if it is taken.
@@ -21,7 +26,7 @@ struct SQLView {
 
     init(_ namespace: String, _ tables: IndexTables) {
         (self.namespace, name, source) = (namespace, namespace, "main.\(tables.rows) d")
-        let fields = tables.extractor.fields.map(\.path)
+        let fields = tables.extractor.fields.prefix(tables.extractor.valueFieldCount).map(\.path)
         // An indexed member `value` gives the built-in column its type.
         let value = fields.first { $0.names == ["value"] } ?? .value
         add("key", .key, in: tables)
@@ -41,6 +46,23 @@ struct SQLView {
         for path in list.fields.map(\.path) {
             add(path.names.isEmpty ? "value" : path.inElement.title, path, in: tables)
         }
+    }
+
+    /// The built-in fields whose names occur in a statement as words.
+    static func builtInFields(namedIn sql: String) -> [FieldPath] {
+        let words: [Substring] = sql.lowercased().split {
+            !$0.isLetter && !$0.isNumber && $0 != "_"
+        }
+        return builtIn.filter { words.contains(Substring($0.title)) }
+    }
+
+    /// Adds built-in fields of the record, unless an indexed field has their name.
+    func adding(_ builtIn: [FieldPath], of tables: IndexTables) -> SQLView {
+        var view: SQLView = self
+        for path in builtIn where !columns.contains(where: { $0.name.lowercased() == path.title }) {
+            view.add(path.title, path, in: tables)
+        }
+        return view
     }
 
     var select: String {
@@ -66,6 +88,9 @@ struct SQLView {
         if let other = index(of: title), columns[other].path != path {
             columns[other].shadows = (path, name)
         }
-        columns.append(Column(name: name, source: column.value, path: path))
+        let isForgeable: Bool =
+            name.lowercased() == FieldPath.writer.title && tables.definition.declares(path)
+        columns.append(
+            Column(name: name, source: column.value, path: path, isForgeableWriter: isForgeable))
     }
 }

@@ -111,7 +111,9 @@ struct QueryCommand: AsyncParsableCommand {
             let cells: [String] = try columns.map { try value[$0]?.line() ?? "-" }
             return [record["key"]?.string ?? "", record["site"]?.string ?? "-"] + cells
         }
-        output.table(["KEY", "SITE"] + columns.map { $0.uppercased() }, rows)
+        let writers: [String?] = records.map { $0["writer"]?.string }
+        output.table(
+            ["KEY", "SITE"] + columns.map { $0.uppercased() }, rows, writers: writers, at: 2)
         if case .integer(let total) = object["total"], total > records.count {
             Console.line("\(records.count) of \(total)")
         }

@@ -69,7 +69,8 @@ struct Conflicts: AsyncParsableCommand {
                 }
             }
             output.table(
-                ["SCOPE", "KEY", "FIELD", "WRITTEN", "BY", "VALUE"], rows, optional: ["WRITTEN"])
+                ["SCOPE", "KEY", "FIELD", "WRITTEN", "BY", "VALUE"], rows,
+                writers: all.flatMap(\.versions).map(\.writer), at: 5, optional: ["WRITTEN"])
         }
     }
 }

@@ -30,6 +30,9 @@ struct Get: AsyncParsableCommand {
         let value = try await client.value(namespace, key, site: place.site)
         Console.write(value.body)
         if Console.isTerminal, value.body.last != 10 { Console.line() }
+        if Console.isTerminal, Console.isErrorTerminal, let writer = value.metadata.writer {
+            Console.report("written by \(writer)")
+        }
         if value.siblings > 0 {
             Console.report(
                 "other concurrent versions of this key: \(value.siblings) (see --siblings)")

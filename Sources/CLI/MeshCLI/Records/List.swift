@@ -56,7 +56,9 @@ struct List: AsyncParsableCommand {
             }
             let header: [String] =
                 (site.isAll ? ["SITE"] : []) + ["KEY", "SIBLINGS", "TYPE", "VALUE"]
-            output.table(header, lines, optional: ["TYPE"])
+            output.table(
+                header, lines, writers: rows.map(\.writer), at: header.count - 1, optional: ["TYPE"]
+            )
         }
     }
 }

@@ -104,6 +104,7 @@ extension FeedEvent {
             let serials: [SerialNumber] = state.numbers(of: version)
             if !serials.isEmpty { numbers = serials.map { ReceiptNumber($0) } }
             writtenMs = version.record.stamp.milliseconds
+            writer = version.record.writer
             guard version.record.kind == .put else { return }
             contentType = version.record.contentType
             text = String(validating: version.record.body, as: UTF8.self)

@@ -41,9 +41,6 @@ struct QueryErrors {
 
     /// Suggests a command that adds the missing fields and keeps the existing ones.
     private func advice(on missing: Query.Missing) -> String {
-        if missing.fields.contains(.written) {
-            return "no index has the time of a write; add scan=true to use '\(FieldPath.written)'"
-        }
         let name = missing.namespace
         let lacking = missing.fields.map { "'\($0)'" }
         let noun: String = lacking.count == 1 ? "field" : "fields"

@@ -75,6 +75,10 @@ package enum QueryWriter {
         let record = hit.version.record
         bytes += ",\"written_ms\":\(record.stamp.milliseconds),\"content_type\":".utf8
         JSONText.append(Array(record.contentType.utf8), to: &bytes)
+        if let writer = record.writer {
+            bytes += ",\"writer\":".utf8
+            JSONText.append(Array(writer.utf8), to: &bytes)
+        }
         if let end = hit.state.lifetime?.last.endMilliseconds {
             bytes += ",\"expires\":\"\(ExpiryDate.text(milliseconds: end))\"".utf8
         }

@@ -127,11 +127,13 @@ package struct SQLStatements: Sendable {
         let namespaces = try Indexes(writer: writer, queryEngine: queryEngine).all(as: job.reader)
             .map(\.namespace)
             .filter { try ScopeResolver(store: store).holds($0) }
+        var call: SQLCall = job.call
+        call.caller = job.client.appToken.map { (writer: $0.writer, name: $0.name) }
         do {
             var sink: Sink = empty
             var read: Set<String> = []
             let warnings: [FieldWarning] = try await queryEngine.index.run(
-                job.call, over: namespaces, isOperator: job.client.isAdmin, into: &sink
+                call, over: namespaces, isOperator: job.client.isAdmin, into: &sink
             ) {
                 try job.admit($0)
                 read = $0

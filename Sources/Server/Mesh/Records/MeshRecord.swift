@@ -61,6 +61,8 @@ public struct MeshRecord: Sendable {
     public var body: [UInt8] { stored?.record.body ?? [] }
     /// The media type that the writer gave.
     public var contentType: String { stored?.record.contentType ?? "" }
+    /// The name of the token that wrote this version; nil if it was written without one.
+    public var writer: String? { stored?.record.writer }
     /// Whether this version deletes the key.
     public var isDeleted: Bool { stored?.record.kind != .put }
 
@@ -123,6 +125,7 @@ extension RecordView {
             writtenMs: record.writtenMilliseconds, siblings: record.siblings,
             twin: record.hasOtherEntries ? true : nil, field: record.field, cursor: record.cursor)
         expires = record.expires
+        writer = record.writer
         isJSON = record.isJSON
         if !record.numbers.isEmpty { numbers = record.numbers }
     }

@@ -27,7 +27,7 @@ export const EXPIRES = { ...plain("_expires", "Expires", "utc"), canSort: false,
 export const VALUE = "_value";
 
 /** The names that a query cannot address: built-in, empty and unprintable ones. */
-const UNADDRESSABLE = /^(_key|_site|_value|_written_ms|)$|[\x00-\x1f]/;
+const UNADDRESSABLE = /^(_key|_site|_value|_written_ms|_writer|)$|[\x00-\x1f]/;
 
 /**
  * Quotes a field name or an operand for a URL filter.

@@ -81,6 +81,7 @@ function summary({ address, policy, versions: [current], readOnly }) {
   const parts = [
     `${isFile(current) ? "File" : (KINDS[policy.merge ?? ""] ?? "Record")} ${audienceOf(address, policy)}`,
     current.written_ms && `written ${time(current.written_ms)}`,
+    current.writer && `by ${current.writer}`,
     hasSize && bytes(bodyOf(current).length),
   ];
   const seconds = (Date.parse(current.expires ?? "") - now()) / 1000;

@@ -199,6 +199,7 @@ interface Version {
   value?: unknown;
   author?: string;
   written_ms?: number;
+  writer?: string;
   siblings?: number;
   removal?: string;
   field?: string;

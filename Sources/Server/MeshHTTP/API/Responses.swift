@@ -18,6 +18,7 @@ extension FieldName {
     static let writeCounts: FieldName = FieldName(WriteCounts.headerName)
     static let writeRetry = FieldName("Mesh-Retry")
     static let writeOrigin = FieldName("Mesh-Origin")
+    static let writer: FieldName = FieldName("Mesh-Writer")
     static let warning = FieldName("Mesh-Warning")
 }
 

@@ -175,7 +175,7 @@ struct Gatekeeper: Sendable {
             .accessControlExposeHeaders: """
             ETag, Mesh-Siblings, Mesh-Author, Mesh-Cursor, Retry-After, Mesh-Release, \
             Mesh-Warning, Mesh-Warnings, Location, Preference-Applied, Accept-Ranges, Content-Range, \
-            Mesh-Partial, Mesh-Expires, Mesh-Writes, Mesh-Numbers
+            Mesh-Partial, Mesh-Expires, Mesh-Writes, Mesh-Numbers, Mesh-Writer, Mesh-Replayed
             """,
         ]
         // Pages of the site's other servers must bring a token, never a cookie. Their probes ask

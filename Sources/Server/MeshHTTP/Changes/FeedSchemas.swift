@@ -59,6 +59,7 @@ enum FeedSchemas {
             "author": .text("The server that wrote it, or that was revoked."),
             "life": .text("That server's writer generation, in decimal digits."),
             "sequence": .count("The sequence number, or the last valid one."),
+            "writer": .text("The name of the token that wrote it, if any."),
             "written_ms": .count("The time of the write, in milliseconds since 1970."),
             "numbers": RecordSchemas.numbers,
             "origin": .text("The `Mesh-Origin` of the write."), "erased": erased,

@@ -38,6 +38,7 @@ enum QuerySchemas {
             [
                 "key": .text("The key."), "site": .text("The site that the record belongs to."),
                 "etag": .text("The entity tag of the key, for If-Match."),
+                "writer": .text("The name of the token that wrote it, if any."),
                 "written_ms": .count("The time of the write, in milliseconds since 1970."),
                 "content_type": .text("The media type that the value was written with."),
                 "expires": .text("When the key expires by its writer's clock, in RFC 3339."),

@@ -49,6 +49,8 @@ struct SQLResource: Sendable {
             job.admit = { try refusePerSite($0, because: omittedSites) }
         }
         var (response, namespaces) = try await result(of: job, for: call)
+        // One URL gives each caller a result of its own.
+        response.headers[.cacheControl] = "no-store"
         response = try await notices.annotated(
             response, SiteSelection(namespaces: namespaces, sites: .fleet), as: call.access)
         if let omittedSites = call.omittedSites, try namespaces.contains(where: directory.isPerSite)

@@ -27,6 +27,7 @@ enum RecordSchemas {
             "base64": .text("The value in Base64, if it is not valid UTF-8."),
             "etag": .text("The entity tag of the key, for If-Match."),
             "deleted": ["type": "boolean"], "author": .text("The server that wrote it."),
+            "writer": .text("The name of the token that wrote it, if any."),
             "sequence": .count("The sequence number in that server's log."),
             "written_ms": .count(
                 "The time of the write by that server's clock, in milliseconds since 1970."),

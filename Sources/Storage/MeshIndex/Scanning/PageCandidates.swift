@@ -23,6 +23,8 @@ struct PageCandidates: Sendable {
 
     /// The number of matches so far, which is valid only if the query wants a total.
     private(set) var matchCount: Int = 0
+    /// The log entries read so far that have the key of an earlier one, whether or not they match.
+    private(set) var duplicateCount: Int = 0
     /// The row after the page, once there is one.
     private(set) var end: SortKey?
 
@@ -61,6 +63,7 @@ struct PageCandidates: Sendable {
         batch.narrow(to: end)
         try insert(batch.rows)
         matchCount += batch.omittedCount
+        duplicateCount += batch.duplicateCount
         if batch.omittedFields.isEmpty { return }
         try database.write { db in
             var writer = IndexWriter(tables, db)
@@ -85,7 +88,9 @@ struct PageCandidates: Sendable {
             var writer = IndexWriter(tables, db)
             for row in rows {
                 let name = KeyName(scope: row.scope, key: try RecordKey(validating: row.order.key))
-                let fields = row.fields ?? plan.fields(of: [], writtenMs: row.writtenMs)
+                let fields: ExtractedFields =
+                    row.fields
+                    ?? tables.extractor.extract([], writtenMs: row.writtenMs, writer: nil)
                 try writer.add(fields, of: name, entry: row.entry)
             }
             try writer.finish()

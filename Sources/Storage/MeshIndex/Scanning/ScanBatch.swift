@@ -30,6 +30,8 @@ struct ScanBatch {
     private(set) var omittedCount: Int = 0
     /// The number of keys that had a value.
     private(set) var keyCount: Int = 0
+    /// The number of log entries that have the key of an earlier one.
+    private(set) var duplicateCount: Int = 0
     /// Every record's time, if the query lists the newest first.
     private(set) var writes: [NewestKeys.Entry] = []
     private let collectsWrites: Bool
@@ -83,10 +85,9 @@ struct ScanBatch {
 
     private mutating func add(_ record: Record, entry: Int, in scope: Scope) throws {
         guard try plan.search.matches(key: record.key, body: record.body) else { return }
-        var fields: ExtractedFields?
-        if plan.readsFields {
-            fields = plan.fields(of: record.body, writtenMs: Int64(record.stamp.milliseconds))
-        }
+        if entry > 0 { duplicateCount += 1 }
+        let fields: ExtractedFields? =
+            plan.readsFields ? plan.tables.extractor.extract(record) : nil
         add(key: record.key.utf8, record.stamp, fields: fields, entry: entry, in: scope)
     }
 

@@ -13,9 +13,7 @@ final class ScanPlan: Sendable {
     /// The schema of an index that would cover the query.
     let tables: IndexTables
     let search: SubstringSearch
-    /// The position of `_written_ms` among the fields.
-    private let writeTimeField: Int?
-    /// Whether the query uses a part of the JSON value.
+    /// Whether the query uses more of a record than its key, site and time.
     let readsFields: Bool
     /// Whether the condition can reject a record under its key prefix.
     let isFiltered: Bool
@@ -28,28 +26,30 @@ final class ScanPlan: Sendable {
     /// - Parameter audience: Which sites replicate the namespace.
     init(_ query: Query, declared: IndexDefinition?, audience: String) throws {
         let paths: Set<FieldPath> = Set(query.uses.map(\.path))
-        let fields: [IndexDefinition.Field] = paths.filter { !$0.isBuiltIn }.map { path in
-            .init(path, declared?.kind(of: path) ?? (path == .written ? .number : .any))
+        let metadata: [IndexDefinition.Field] = IndexDefinition.metadata.filter {
+            paths.contains($0.path) && declared?.declares($0.path) != true
+        }
+        let members: Set<FieldPath> = paths.subtracting(metadata.map(\.path))
+        let fields: [IndexDefinition.Field] = members.filter { !$0.isBuiltIn }.map { path in
+            .init(path, declared?.kind(of: path) ?? .any)
         }
         guard fields.count <= IndexDefinition.fieldsMax else {
             throw QueryError("a scan can use at most \(IndexDefinition.fieldsMax) fields")
         }
         let tables = IndexTables(
-            number: 0, IndexDefinition(fields: fields, locale: declared?.locale), audience: audience
-        )
+            number: 0, IndexDefinition(fields: fields, locale: declared?.locale),
+            audience: audience, metadata: metadata)
         let columns: [FieldPath] = tables.extractor.fields.map(\.path)
-        var metadata: [FieldPath: SortSource] = [.key: .key, .site: .site]
-        // `_written_ms` is the time of the write, unless the index declares a field of that name.
-        if declared?.kind(of: .written) == nil { metadata[.written] = .writeTime }
+        var header: [FieldPath: SortSource] = [.key: .key, .site: .site]
+        if !members.contains(.written) { header[.written] = .writeTime }
         self.tables = tables
         search = try SubstringSearch(query.text ?? "")
-        writeTimeField = metadata[.written] == nil ? nil : columns.firstIndex(of: .written)
-        readsFields = !paths.isSubset(of: metadata.keys)
+        readsFields = !paths.isSubset(of: header.keys)
         isFiltered = !query.condition.matchesAll(under: query.condition.keyPrefix)
         wantsTotal = query.wantsTotal
         orders = try query.orders.map { order in
             let field: SortSource? = columns.firstIndex(of: order.path).map { .field($0) }
-            guard let source = metadata[order.path] ?? field else {
+            guard let source = header[order.path] ?? field else {
                 throw QueryError("cannot sort by '\(order.path)'")
             }
             return (source, order.descends)
@@ -61,15 +61,6 @@ final class ScanPlan: Sendable {
                 == value
         }
         start = hasFieldTypes && cursor.count == query.orders.count + 3 ? SortKey(row: cursor) : nil
-    }
-
-    func fields(of body: [UInt8], writtenMs: Int64) -> ExtractedFields {
-        var extract: ExtractedFields = tables.extractor.extract(body)
-        if let writeTimeField {
-            extract.fields[writeTimeField] = Cell(.integer(writtenMs), .plain)
-            extract.implicitListValues.removeAll { $0.field == writeTimeField }
-        }
-        return extract
     }
 
     /// Whether the query only lists records from the newest to the oldest.

@@ -82,4 +82,22 @@ struct Output: ParsableArguments {
                 ? table.completeLines(on: terminal)
                 : table.compactLines(on: terminal, optional: optional))
     }
+
+    /// Prints a table of records. A terminal also shows their writers, if any has one, but a pipe
+    /// does not, because scripts count its columns.
+    func table(
+        _ header: [String], _ rows: [[String]], writers: [String?], at column: Int,
+        optional: [String] = []
+    ) {
+        guard Console.isTerminal, writers.contains(where: { $0 != nil }) else {
+            return table(header, rows, optional: optional)
+        }
+        var header: [String] = header
+        var rows: [[String]] = rows
+        header.insert("WRITER", at: column)
+        for (index, writer) in zip(rows.indices, writers) {
+            rows[index].insert(writer ?? "-", at: column)
+        }
+        table(header, rows, optional: optional + ["WRITER"])
+    }
 }
