@@ -22,8 +22,9 @@ struct StatementCommand: AsyncParsableCommand {
                 of digits is bound as a number; use --parameter NAME:text to bind it as text.
 
                 A caller who may run the statement sees its full result, whatever their other \
-                permissions. Programs on the server's host may run any statement. Remote clients \
-                need a token with --allow _statements:r:NAME.
+                permissions. To show each only their own records, use WHERE _writer = caller(). \
+                Programs on the server's host may run any statement. Remote clients need a token \
+                with --allow _statements:r:NAME.
 
                 Example:
                   meshctl statement create cheap --parameter max \\
