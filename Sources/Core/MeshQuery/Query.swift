@@ -140,11 +140,11 @@ package struct Query: Hashable, Sendable {
     /// Whether an index gives the same result as a scan, with less work.
     ///
     /// That is not so for a text search, because an index searches only some fields, nor for a
-    /// listing by key, because records are already stored in key order.
+    /// listing by key or time, because records are stored in key order and the newest are cached.
     package func benefits(from definition: IndexDefinition) -> Bool {
         let isListing: Bool = uses.allSatisfy { use in
             if case .begins? = use.test { return use.path == .key }
-            return use.path == .key && use.purpose == .sort
+            return (use.path == .key || use.path == .written) && use.purpose == .sort
         }
         return text == nil && (wantsTotal || !isListing)
             && Missing(namespace, uses: uses, wantsText: false, in: definition) == nil
