@@ -33,6 +33,12 @@ extension NodeClient {
         public var retry: Bool = false
         /// Whether a batch may skip the puts that would not change their register.
         public var skipUnchanged: Bool = false
+        /// Who holds the rights of an increment: `centre` or `site`. Other writes ignore it.
+        public var holder: String?
+        /// How many rights an increment of 0 moves to `holder`; nil for all.
+        public var rights: Int64?
+        /// Whether the idempotency key alone identifies the request, whatever its body.
+        var isIdentifiedByKey: Bool = false
         /// `NAMESPACE/KEY=NUMBER`. A batch or patch fails if that record holds a higher number.
         package var fencingToken: String?
 
@@ -87,10 +93,11 @@ extension NodeClient {
             options.idempotencyKey = defaultKey ?? UUID().uuidString
         }
         let path: String = APICall.target(namespace, key + "/increment", site: options.site)
+        let body = Increment(
+            by: amount, floor: hasFloor ? 0 : nil, holder: options.holder, rights: options.rights)
         return try await write(
-            "POST", path,
-            body: Array("{\"by\":\(amount)\(hasFloor ? ",\"floor\":0" : "")}".utf8),
-            type: "application/json", options: options)
+            "POST", path, body: Array(try MeshJSON.encode(body)), type: "application/json",
+            options: options)
     }
 
     /// Applies a JSON merge patch to an object.
@@ -159,6 +166,13 @@ extension NodeClient.WriteOptions {
     }
 }
 
+private struct Increment: Encodable {
+    let by: Int64
+    let floor: Int64?
+    let holder: String?
+    let rights: Int64?
+}
+
 extension BatchRequest {
     /// Servers up to 0.3.0 take the quotes for a part of the tag.
     fileprivate var withUnquotedTags: BatchRequest {
@@ -193,6 +207,7 @@ extension APICall {
         if let origin = options.origin { headers.append(("Mesh-Origin", origin)) }
         if let token = options.fencingToken { headers.append(("Mesh-Fencing-Token", token)) }
         if options.skipUnchanged { headers.append(("Prefer", WriteCounts.preference)) }
+        if options.isIdentifiedByKey { headers.append(("Mesh-Idempotency", "key")) }
         if options.ifAbsent { headers.append(("If-None-Match", "*")) }
         if let name = options.idempotencyKey ?? defaultKey {
             headers.append(("Idempotency-Key", name))

@@ -18,6 +18,8 @@ public struct RecordMetadata: Sendable {
     public let siblings: Int
     /// The writer's node, in hexadecimal.
     public let author: String?
+    /// The name of the token that wrote this version; nil if that is unknown.
+    public let writer: String?
     /// When the key expires by its writer's clock, in RFC 3339; nil if it is permanent.
     public let expires: String?
     /// The receipt numbers of a log entry. Servers up to 0.3.0 give them only in lists.
@@ -30,6 +32,7 @@ public struct RecordMetadata: Sendable {
         etag = response.header("ETag")?.unquoted ?? ""
         siblings = response.header("Mesh-Siblings").flatMap { Int($0) } ?? 0
         author = response.header("Mesh-Author")
+        writer = response.header("Mesh-Writer")
         expires = response.header("Mesh-Expires")
         numbers = try response.header("Mesh-Numbers").map {
             try MeshJSON.decode([ReceiptNumber].self, from: Data($0.utf8))
@@ -45,6 +48,8 @@ extension NodeClient.Value {
     public var etag: String { metadata.etag }
     /// Short for `metadata.siblings`.
     public var siblings: Int { metadata.siblings }
+    /// Short for `metadata.writer`.
+    public var writer: String? { metadata.writer }
     /// Short for `metadata.expires`.
     public var expires: String? { metadata.expires }
     /// Short for `metadata.warnings`.
@@ -100,6 +105,7 @@ extension WriteView {
     init(withCountsOf response: APIResponse) throws {
         try self.init(response)
         writes = response.header(WriteCounts.headerName).flatMap(WriteCounts.init(header:))
+        if response.header("Mesh-Replayed") == "true" { replayed = true }
     }
 }
 

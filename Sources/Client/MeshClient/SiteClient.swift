@@ -23,7 +23,9 @@ public actor SiteClient {
     private static let serversMax = 64
 
     private let timeout: Duration
-    private let token: String?
+    private var token: String?
+    private let fetchToken: (@Sendable () async throws -> String)?
+    private var tokenFetch: Task<Void, any Error>?
     private let authority: String?
     private let pool = ConnectionPool()
     /// Whether all given URLs use HTTPS. The token is then never sent to a discovered HTTP URL.
@@ -49,11 +51,31 @@ public actor SiteClient {
     public init(_ urls: [String], token: String?, authority: String? = nil, timeout: Duration)
         throws
     {
+        try self.init(urls, token: token, fetchToken: nil, authority: authority, timeout: timeout)
+    }
+
+    /// Creates a client that calls `token` at first use, and again when a server refuses the token.
+    ///
+    /// Concurrent requests share one call. The function must not use this client.
+    public init(
+        _ urls: [String], authority: String? = nil, timeout: Duration? = nil,
+        token: @escaping @Sendable () async throws -> String
+    ) throws {
+        try self.init(
+            urls, token: nil, fetchToken: token, authority: authority,
+            timeout: timeout ?? Self.timeout)
+    }
+
+    private init(
+        _ urls: [String], token: String?, fetchToken: (@Sendable () async throws -> String)?,
+        authority: String?, timeout: Duration
+    ) throws {
         if let wrong = urls.first(where: { Endpoint(url: $0, token: nil) == nil }) {
             throw ClientError.badURL(wrong)
         }
         precondition(!urls.isEmpty, "at least one URL is required")
         (self.urls, self.token, self.authority) = (urls, token, authority)
+        self.fetchToken = fetchToken
         self.timeout = timeout
         isEncrypted = urls.allSatisfy { $0.hasPrefix("https:") }
     }
@@ -104,11 +126,13 @@ public actor SiteClient {
         _ attempts: WriteAttempts, within limit: Duration, classify: (any Error) -> RetryAdvice,
         _ work: @Sendable (NodeClient) async throws -> Answer
     ) async throws -> Answer {
+        try await renewToken(replacing: nil)
+        var mayRenew: Bool = fetchToken != nil
         let deadline = ContinuousClock.now + limit
         let key: String = attempts.key
         var pause = Duration.milliseconds(50)
         var earlier: (any Error)?
-        while true {
+        rounds: while true {
             var failure: any Error = ClientError.unreachable("no server was tried")
             var isRetryable = false
             // An outdated server may refuse a request that a newer server would accept. Such a
@@ -122,17 +146,17 @@ public actor SiteClient {
                 // One attempt awaits its response for half of the time left, so another can follow.
                 // But a hasty last attempt must not put an unapplied write in doubt.
                 let share: Duration = (attempts.isUnapplied ? limit : deadline - .now) / 2
-                guard var client = client(url, min(timeout, share), key: key, attempts: attempts)
-                else {
+                guard let client = probingClient(url, share: share, key: key, of: attempts) else {
                     continue
                 }
-                let stall: Duration = timeout + Self.graceMax
-                client.connection.grace = Grace(
-                    liveness: liveness(of: client), headLimit: min(share, stall), bodyLimit: stall)
                 do {
                     let response = try await work(client)
                     promote(url, wasFirst: url == first)
                     return response
+                } catch let error where mayRenew && error.isUnauthorised {
+                    mayRenew = false
+                    try await renewToken(replacing: client.connection.endpoint.token)
+                    continue rounds
                 } catch {
                     let advice = classify(error)
                     if advice == .final, let problem = error as? Problem, problem.mayBeOutdated {
@@ -164,6 +188,32 @@ public actor SiteClient {
             try await Task.sleep(for: pause)
             pause = min(pause * 2, .seconds(1))
         }
+    }
+
+    /// A client for one attempt, which awaits the start of its response for at most `share`.
+    private func probingClient(
+        _ url: String, share: Duration, key: String, of attempts: WriteAttempts
+    )
+        -> NodeClient?
+    {
+        guard var client = client(url, min(timeout, share), key: key, attempts: attempts)
+        else { return nil }
+        let stall: Duration = timeout + Self.graceMax
+        client.connection.grace = Grace(
+            liveness: liveness(of: client), headLimit: min(share, stall), bodyLimit: stall)
+        return client
+    }
+
+    /// Calls the token function, unless another request has already replaced `stale`.
+    func renewToken(replacing stale: String?) async throws {
+        guard let fetchToken, token == stale else { return }
+        if tokenFetch == nil {
+            tokenFetch = Task<Void, any Error> {
+                defer { self.tokenFetch = nil }
+                self.token = try await fetchToken()
+            }
+        }
+        try await tokenFetch?.value
     }
 
     /// Streams changes, and resumes on another server if one fails.
@@ -312,7 +362,7 @@ public actor SiteClient {
 }
 
 extension Error {
-    fileprivate var isUnauthorised: Bool {
+    var isUnauthorised: Bool {
         (self as? Problem)?.code == ErrorCode.unauthorised.rawValue
     }
 

@@ -26,6 +26,9 @@ public struct SiteFeed: AsyncSequence, Sendable {
         private var server: (url: String, lines: FeedLines.Iterator)?
         private var lastTried: String?
         private var firstRefusal: ContinuousClock.Instant?
+        private var lastToken: String?
+        /// The number of times that a server has refused the token since the last line.
+        private var tokenRefusals: Int = 0
 
         init(_ feed: SiteFeed) {
             self.feed = feed
@@ -41,6 +44,7 @@ public struct SiteFeed: AsyncSequence, Sendable {
                 do {
                     if let line = try await line(isolation) {
                         firstRefusal = nil
+                        tokenRefusals = 0
                         if case .checkpoint(let checkpoint) = line {
                             cursor = checkpoint
                             // A feed can last for months, so keep the list of servers fresh.
@@ -53,6 +57,7 @@ public struct SiteFeed: AsyncSequence, Sendable {
                     case .final: throw error
                     case .later: break
                     case .elsewhere:
+                        if error.isUnauthorised { tokenRefusals += 1 }
                         if let lastTried { await site.discover(at: lastTried) }
                         let first = firstRefusal ?? ContinuousClock.now
                         firstRefusal = first
@@ -66,11 +71,16 @@ public struct SiteFeed: AsyncSequence, Sendable {
         }
 
         private mutating func line(_ isolation: isolated (any Actor)?) async throws -> FeedLine? {
+            // Only the first refusal renews the token, so a wrong one causes no loop.
+            if server == nil {
+                try await site.renewToken(replacing: tokenRefusals == 1 ? lastToken : nil)
+            }
             if server == nil, let (url, client) = await site.preferredWithProbe() {
                 // Rank the server last in case the request fails. Its first line ranks it first
                 // again.
                 await site.demote(url)
                 lastTried = url
+                if tokenRefusals == 0 { lastToken = client.connection.endpoint.token }
                 let lines = try await feed.open(client, cursor)
                 var iterator = lines.makeAsyncIterator()
                 guard let line = try await iterator.next(isolation: isolation) else { return nil }

@@ -13,15 +13,14 @@ struct Driver: Sendable {
 
     let site: SiteClient
     let timeout: Duration
+    let services: Services
 
     static func main() async throws {
         let opening = try Request(readLine() ?? "")
-        let patience: Int = try opening.required("patience_ms")
         let timeout: Int = try opening.required("timeout_ms")
-        let site = try SiteClient(
-            try opening.required("servers"), token: opening.optional("token"),
-            timeout: .milliseconds(patience))
-        let driver = Driver(site: site, timeout: .milliseconds(timeout))
+        let site: SiteClient = try connect(opening)
+        let driver = Driver(
+            site: site, timeout: .milliseconds(timeout), services: Services(site: site))
         try emit(["ok": NSNull()])
         while let line = readLine() {
             do { try emit(["ok": try await driver.perform(try Request(line))]) } catch {
@@ -30,12 +29,24 @@ struct Driver: Sendable {
         }
     }
 
-    private static func emit(_ members: [String: Any]) throws {
+    private static func connect(_ opening: Request) throws -> SiteClient {
+        let servers: [String] = try opening.required("servers")
+        let milliseconds: Int = try opening.required("patience_ms")
+        let patience: Duration = .milliseconds(milliseconds)
+        guard let tokens: [String] = opening.optional("tokens") else {
+            let token: String? = opening.optional("token")
+            return try SiteClient(servers, token: token, timeout: patience)
+        }
+        let list = TokenList(tokens)
+        return try SiteClient(servers, timeout: patience, token: { try await list.next() })
+    }
+
+    static func emit(_ members: [String: Any]) throws {
         let line: Data = try encodeJSON(members) + Data("\n".utf8)
         try output.withLock { try $0.write(contentsOf: line) }
     }
 
-    private static func reply(to error: any Error) -> [String: Any] {
+    static func reply(to error: any Error) -> [String: Any] {
         guard let outcome = FailureOutcome(error) else {
             return ["error": "other", "detail": "\(error)"]
         }
@@ -59,6 +70,9 @@ struct Driver: Sendable {
             follow(
                 namespace, since: request.optional("since"),
                 id: try encodeJSON(request.required("id")))
+            return NSNull()
+        case "lease", "consume", "stop":
+            try await services.perform(operation, request)
             return NSNull()
         case "get_file":
             _ = try await call(operation, request)

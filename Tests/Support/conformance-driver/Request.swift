@@ -42,6 +42,9 @@ struct Request {
         options.idempotencyKey = optional("idempotency_key")
         options.retry = optional("retry") ?? false
         options.skipUnchanged = optional("skip_unchanged") ?? false
+        options.holder = optional("holder")
+        let rights: Int? = optional("rights")
+        options.rights = rights.map { Int64($0) }
         return options
     }
 
@@ -52,9 +55,11 @@ struct Request {
     }
 
     var delegation: DelegationRequest {
-        DelegationRequest(
+        var request = DelegationRequest(
             name: optional("name"), allow: optional("allow"), ttl: optional("ttl"),
             maxBytes: optional("max_bytes"), rate: optional("rate"))
+        request.previous = optional("previous")
+        return request
     }
 
     func query() throws -> RecordQuery {

@@ -142,6 +142,13 @@ private func failure(_ call: () async throws -> Void) async throws -> String? {
                 #expect(
                     try await ManualExamples.useClient(url: server.url, token: nil) == [stew, soup])
                 #expect(try await following.value == ["2026/18"])
+
+                let site = try SiteClient([server.url], token: nil)
+                let service = Task { try await ManualExamples.runService(at: site) }
+                defer { service.cancel() }
+                try await eventually("the service has counted both orders") {
+                    try await site.get("sold", "orders")?.body == Array(#"{"value":2}"#.utf8)
+                }
             }
         }
     }

@@ -89,4 +89,11 @@ enum ManualExamples {
         } while query.page != nil
         return orders
     }
+
+    static func runService(at site: SiteClient) async throws {
+        try await site.consume("counter", "orders") { event in
+            if !event.isRepeat { print("new order", event.record.key) }
+            return [BatchWrite(op: "increment", namespace: "sold", key: "orders", by: 1)]
+        }
+    }
 }
