@@ -21,6 +21,8 @@ package struct BodyChannel: Sendable {
 
     let channel: any Channel
     let isChunked: Bool
+    /// These precede each part. See `ResponseWriter.labelled(with:)`.
+    var labels: [Part] = []
 
     package var eventLoop: any EventLoop { channel.eventLoop }
 
@@ -28,6 +30,7 @@ package struct BodyChannel: Sendable {
     ///
     /// - Parameter done: runs once the kernel has the bytes. A failure closes the connection.
     package func write(_ part: Part, done: @escaping @Sendable () -> Void) {
+        for label in labels { channel.write(isChunked ? label.chunk : label.bytes, promise: nil) }
         channel.writeAndFlush(isChunked ? part.chunk : part.bytes).whenComplete {
             [channel] result in
             if case .success = result { done() } else { channel.close(promise: nil) }

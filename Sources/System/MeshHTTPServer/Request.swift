@@ -24,6 +24,17 @@ package struct Request: Sendable {
         try self.init(RequestHead(head), from: Peer(remoteAddress, on: connection))
     }
 
+    /// Returns another request of the same client, which the body of this one describes.
+    ///
+    /// - Throws: `HTTPFailure` if the target is too long.
+    package func nested(_ method: HTTPMethod, _ target: String, headers: Fields) throws -> Request {
+        var headers: Fields = headers
+        headers[.host] = authority
+        return try Request(
+            RequestHead(method, target, headers: headers, framing: head.framing, cacheKey: nil),
+            from: peer)
+    }
+
     package var method: HTTPMethod { head.method }
     /// The percent-encoded path, without the query.
     package var path: String { head.path }

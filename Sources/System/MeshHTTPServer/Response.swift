@@ -39,7 +39,7 @@ package struct ResponseWriter: Sendable {
     private let sink: @Sendable (ByteBuffer) async throws -> Void
 
     /// This is nil if the body is compressed or relayed instead of going straight to a socket.
-    package let connection: BodyChannel?
+    package private(set) var connection: BodyChannel?
 
     package init(_ sink: @escaping @Sendable (ByteBuffer) async throws -> Void) {
         self.sink = sink
@@ -60,6 +60,19 @@ package struct ResponseWriter: Sendable {
                 return channel.writeAndFlush(ByteBuffer(string: "\r\n"))
             }.get()
         }
+    }
+
+    /// Returns a writer that puts `label` before each part, so that producers can share a body.
+    /// They may write at the same time only if the response is endless, and so is not compressed.
+    package func labelled(with label: ByteBuffer) -> ResponseWriter {
+        var writer = ResponseWriter { [sink] piece in
+            var whole: ByteBuffer = label
+            whole.writeImmutableBuffer(piece)
+            try await sink(whole)
+        }
+        writer.connection = connection
+        writer.connection?.labels.append(BodyChannel.Part(label))
+        return writer
     }
 
     /// Returns once the kernel has the bytes, so a slow client applies backpressure.
