@@ -157,6 +157,8 @@ NEXT("index.js")
 #embed "../../Client/JavaScript/src/index.js"
 NEXT("indexeddb.js")
 #embed "../../Client/JavaScript/src/indexeddb.js"
+NEXT("leases.js")
+#embed "../../Client/JavaScript/src/leases.js"
 NEXT("live.js")
 #embed "../../Client/JavaScript/src/live.js"
 NEXT("liveness.js")
@@ -187,6 +189,8 @@ NEXT("subscription.js")
 #embed "../../Client/JavaScript/src/subscription.js"
 NEXT("tasks.js")
 #embed "../../Client/JavaScript/src/tasks.js"
+NEXT("tokens.js")
+#embed "../../Client/JavaScript/src/tokens.js"
 NEXT("transport.js")
 #embed "../../Client/JavaScript/src/transport.js"
 NEXT("values.js")

@@ -14,6 +14,8 @@ export class Directory {
    * @type {string | null}
    */
   site = null;
+  /** Whether `fetch` can read a response before its end, which that of React Native cannot. */
+  hasStreams = true;
   #seeds;
   #patience;
   /** @type {Map<string, Watchdog>} */
@@ -122,6 +124,7 @@ export class Directory {
         /** @type {Api.Servers} */
         const found = JSON.parse(text);
         if (!response.ok) throw new Error(`${server} responds ${response.status}`);
+        this.hasStreams = Boolean(response.body?.getReader);
         this.#adopt(found);
         // The port for content redirects to the API.
         const api = response.redirected ? new URL(response.url).origin : server;

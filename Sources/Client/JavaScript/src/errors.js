@@ -60,6 +60,12 @@ export class OutcomeUnknown extends Error {
   }
 }
 
+export class LeaseLost extends Error {
+  name = 'LeaseLost';
+
+  constructor() { super('the lease has expired, or another instance holds it'); }
+}
+
 export class QueueFull extends Error {
   name = 'QueueFull';
   outcome = 'unavailable';

@@ -34,11 +34,25 @@ export class Failover {
   }
 
   /**
-   * Tries each server once. Throws the most informative refusal, or `Unreachable`.
+   * Tries each server once, and once more if the token is refused and has a successor. Throws the
+   * most informative refusal, or `Unreachable`.
    * @param {Call} call
    * @param {Attempts} [attempts] the history of a write
    */
   async round(call, attempts) {
+    const { tokens, closed } = this.settings;
+    closed.throwIfAborted();
+    const token = await tokens.get();
+    const reply = await this.#tryServers(call, attempts).catch(async error => {
+      if (!hasCode(error, 'unauthorised') || !await tokens.renew(token)) throw error;
+      return this.#tryServers(call, attempts);
+    });
+    tokens.accepted();
+    return reply;
+  }
+
+  /** @param {Call} call @param {Attempts} [attempts] */
+  async #tryServers(call, attempts) {
     await this.directory.refresh();
     /** @type {Map<string, Error>} */
     const failures = new Map();

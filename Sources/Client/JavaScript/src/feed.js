@@ -8,6 +8,8 @@ import { hasCode, isTransient } from './verdicts.js';
 
 /** This is well above the largest record, even if all its bytes are escaped. */
 const lineLengthMax = 16 * 1024 * 1024;
+/** How many milliseconds a feed or a live result that has no stream waits between requests. */
+export const pollInterval = 1000;
 
 /** @param {Iterable<string>} namespaces @param {object} parameters @returns {Call} */
 export const feedCall = (namespaces, parameters) => ({
@@ -17,26 +19,30 @@ export const feedCall = (namespaces, parameters) => ({
 });
 
 /**
- * The events of one connection, until it ends or fails. The caller reconnects in both cases.
+ * The lines of one connection, until it ends or fails. The caller reconnects in both cases.
  * @param {Reply} reply
- * @returns {AsyncGenerator<Api.FeedEvent>}
  */
-export async function* readEvents(reply) {
+export async function* readLines(reply) {
   const decoder = new TextDecoder();
   try {
     for (let rest = '', chunk; (chunk = await reply.read());) {
       const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n');
       rest = lines.pop() ?? '';
       if (rest.length > lineLengthMax) throw new RangeError('a line of the feed is too long');
-      for (const line of lines.filter(Boolean)) {
-        const event = JSON.parse(line);
-        yield event.checkpoint ? event : decodeRecord(event);
-      }
+      yield* lines;
     }
   } catch (error) {
     throw new Unreachable(error);
   } finally {
     reply.close();
+  }
+}
+
+/** @param {Reply} reply @returns {AsyncGenerator<Api.FeedEvent>} */
+export async function* readEvents(reply) {
+  for await (const line of readLines(reply)) {
+    const event = line && JSON.parse(line);
+    if (event) yield event.checkpoint ? event : decodeRecord(event);
   }
 }
 
@@ -54,7 +60,10 @@ export async function* followFeed(failover, namespaces, { since, signal, ...filt
   let refusedAt = null;
   for (let failures = 0; !isEnded(); await sleep(backoff(failures++), signal)) {
     try {
-      const reply = await failover.round({ ...feedCall(namespaces, { ...filter, since }), signal });
+      await failover.directory.refresh();
+      const { hasStreams } = failover.directory;
+      const call = feedCall(namespaces, { ...filter, since, follow: hasStreams ? null : false });
+      const reply = await failover.round({ ...call, signal });
       [hasConnected, refusedAt] = [true, null];
       for await (const event of readEvents(reply)) {
         if (isEnded()) return;
@@ -65,6 +74,7 @@ export async function* followFeed(failover, namespaces, { since, signal, ...filt
         }
         yield event;
       }
+      if (!hasStreams) await sleep(pollInterval, signal);
     } catch (error) {
       if (isEnded()) return;
       if (!isTransient(error)) {

@@ -9,11 +9,14 @@ const rememberedTokensMax = 16;
  */
 export class Identity {
   #failover;
+  #tokens;
   #cache;
   #fingerprint;
   /** @type {string | undefined} */
   #identity;
   #isVerified = false;
+  /** @type {string | null | undefined} */
+  #verifiedToken;
   /** @type {Promise<RememberedToken[]>} */
   #remembered;
   /** @type {Promise<void> | undefined} */
@@ -24,9 +27,11 @@ export class Identity {
    * @param {RowTable | null} cache lets a page that starts offline know its identity
    */
   constructor(failover, cache) {
-    const { token } = failover.settings;
+    const { tokens } = failover.settings;
+    const token = tokens.isFixed && tokens.current;
     this.#failover = failover;
-    // Without a token, the identity comes from a cookie, which can change unnoticed.
+    this.#tokens = tokens;
+    // The identity of a cookie or of a token function can change, so no fingerprint stands for it.
     this.#cache = token ? cache : null;
     this.#fingerprint = fingerprintOf(token || failover.directory.servers.join());
     this.#remembered = this.#recall();
@@ -37,13 +42,16 @@ export class Identity {
   /** @returns {Api.Owner} */
   get sender() { return { fingerprint: this.#fingerprint, identity: this.#identity }; }
 
+  /** Whether the client still has the token that a server identified. */
+  get #isCurrent() { return !!this.#verifiedToken && this.#verifiedToken === this.#tokens.current; }
+
   /**
    * Returns the owner of a new write, without waiting for a server.
    * @returns {Promise<Api.Owner>}
    */
   async author() {
     const fingerprint = this.#fingerprint;
-    if (!this.#failover.settings.token) return { fingerprint };
+    if (!this.#tokens.isFixed) return this.#isCurrent ? this.sender : { fingerprint };
     return { fingerprint, identity: this.#identity ?? await this.#lookUp(fingerprint) };
   }
 
@@ -53,7 +61,7 @@ export class Identity {
    */
   async owns({ owner }) {
     const isSame = owner?.fingerprint === this.#fingerprint;
-    if (!owner || (isSame && (this.#failover.settings.token || !owner.identity))) return true;
+    if (!owner || (isSame && (this.#tokens.isFixed || !owner.identity))) return true;
     await this.#identify();
     if (!this.#identity) return isSame || (this.#isVerified ? false : undefined);
     return this.#identity === (owner.identity ?? await this.#lookUp(owner.fingerprint));
@@ -61,9 +69,8 @@ export class Identity {
 
   /** Asks for the identity. Throws unless a server responds and accepts the token. */
   async verify() {
-    const { directory, settings } = this.#failover;
     // A burst of writes would otherwise take two round trips for each.
-    if (this.#isVerified && settings.token && directory.hasJustSucceeded) return;
+    if (this.#isCurrent && this.#failover.directory.hasJustSucceeded) return;
     try {
       const { text } = await this.#failover.round({ path: '/v1/whoami' });
       const { identity, mesh, site, kind, token } = JSON.parse(text);
@@ -76,6 +83,7 @@ export class Identity {
       if (!(error instanceof Refused && [403, 404].includes(error.status))) throw error;
     }
     this.#isVerified = true;
+    this.#verifiedToken = this.#tokens.current;
   }
 
   #identify() {

@@ -1,143 +1,100 @@
 // SPDX-License-Identifier: Apache-2.0
-import { feedCall, readEvents } from './feed.js';
-import { Subscription } from './subscription.js';
-import { backoff, childController, Semaphore, sleep } from './tasks.js';
-import { isTransient } from './verdicts.js';
+import { readLines } from './feed.js';
+import { postJSON } from './reads.js';
+import { backoff, childController, sleep } from './tasks.js';
 
-/** A browser has six connections to a server. The feed, probes and writes need the others. */
-const concurrentLoadsMax = 2;
+/** Results that start within this many milliseconds need only one request. */
+const gatheringTime = 20;
 
-/** Serves any number of live results from one connection to the change feed. */
-export class SharedFeed {
+/** Carries the streams of any number of live results on one connection. */
+export class SharedConnection {
   #failover;
-  #site;
-  #loads = new Semaphore(concurrentLoadsMax);
-  /** @type {Set<Subscription>} */
-  #subscriptions = new Set();
-  /** @type {{server: string, namespaces: Set<string>} | null} */
-  #connection = null;
+  /** @type {Set<Stream>} */
+  #streams = new Set();
   /** @type {AbortController | null} */
   #following = null;
 
+  /** @param {Failover} failover */
+  constructor(failover) { this.#failover = failover; }
+
   /**
-   * @param {Failover} failover
-   * @param {string} [site] '*' for all that a server holds; by default, the servers' own
+   * Carries a stream across servers until its `life` aborts. It aborts if no server sends it.
+   * @param {Stream} stream
    */
-  constructor(failover, site) {
-    this.#failover = failover;
-    this.#site = site;
-    childController(failover.settings.closed).signal.addEventListener('abort', () => {
-      this.#disconnect();
-      this.#subscriptions.clear();
+  add(stream) {
+    this.#streams.add(stream);
+    stream.life.signal.addEventListener('abort', () => {
+      if (this.#streams.delete(stream)) this.#reconnect();
     });
+    this.#reconnect();
   }
 
-  /** @param {View} view @param {(error: Error) => void} onerror */
-  subscribe(view, onerror = this.#failover.settings.trouble) {
-    this.#failover.settings.closed.throwIfAborted();
-    const subscription = new Subscription(view, this.#loads, onerror);
-    this.#subscriptions.add(subscription);
-    this.#include(subscription);
-    return {
-      stop: () => {
-        subscription.detach();
-        this.#subscriptions.delete(subscription);
-        if (!this.#active.length) this.#disconnect();
-      },
-    };
-  }
-
-  get #active() { return [...this.#subscriptions].filter(one => !one.isSuspended); }
-
-  /** @param {Subscription} subscription */
-  #include(subscription) {
-    const connection = this.#connection;
-    if (connection && subscription.namespaces.every(name => connection.namespaces.has(name))) {
-      return subscription.attach(connection.server);
-    }
-    this.#disconnect();
-    this.#following = childController();
+  /** The other streams resume where they were, so they send nothing again. */
+  #reconnect() {
+    this.#following?.abort();
+    this.#following = childController(this.#failover.settings.closed);
     this.#follow(this.#following.signal);
   }
 
-  #disconnect() {
-    this.#following?.abort();
-    this.#detachAll();
-  }
-
-  #detachAll() {
-    this.#connection = null;
-    for (const subscription of this.#subscriptions) subscription.detach();
+  /** @param {Stream} stream */
+  #end(stream) {
+    this.#streams.delete(stream);
+    stream.life.abort();
   }
 
   /** @param {AbortSignal} signal */
   async #follow(signal) {
-    // Subscriptions that start together then need only one request.
-    await sleep(0);
-    for (let failures = 0; !signal.aborted && this.#active.length;) {
-      const error = await this.#dispatch(signal).catch(failure => failure);
+    await sleep(gatheringTime, signal);
+    while (!signal.aborted && this.#streams.size) {
+      const streams = [...this.#streams];
+      const call = postJSON('/v1/streams', streams.map(one => one.request()));
+      const options = { ...call, headers: { ...call.headers, Accept: 'text/event-stream' } };
+      // The results then poll, which reports any cause other than an older server.
+      const reply =
+        await this.#failover.round({ ...options, isStream: true, signal }).catch(() => null);
       if (signal.aborted) return;
-      if (this.#connection) failures = 0;
-      this.#detachAll();
-      if (!isTransient(error)) await this.#suspendRefused();
-      if (error && failures > 0) for (const one of this.#active) one.reporter.failed(error);
-      await sleep(backoff(failures++), signal);
+      const hasEvents = reply && await this.#dispatch(reply, streams, signal);
+      if (!hasEvents && !signal.aborted) for (const stream of streams) this.#end(stream);
+      await sleep(backoff(0), signal);
     }
   }
 
   /**
-   * Passes the events of one connection to the subscriptions.
+   * Passes on the events of one connection, and returns whether it had any.
+   * @param {Reply} reply
+   * @param {Stream[]} streams
    * @param {AbortSignal} signal
    */
-  async #dispatch(signal) {
-    const namespaces = new Set(this.#active.flatMap(one => one.namespaces));
-    const reply = await this.#open(namespaces, signal);
-    for await (const event of readEvents(reply)) {
-      if (signal.aborted) return;
-      if (!this.#connection) {
-        this.#connection = { server: reply.server, namespaces };
-        for (const subscription of this.#active) subscription.attach(reply.server);
+  async #dispatch(reply, streams, signal) {
+    let hasEvents = false;
+    try {
+      for await (const { stream: index, event, id, data } of readServerEvents(reply)) {
+        if (signal.aborted) break;
+        hasEvents = true;
+        const stream = streams[Number(index)];
+        if (event === 'end') this.#end(stream);
+        else if (event) stream.receive({ event, id, data, server: reply.server });
+        this.#failover.directory.refresh();
       }
-      for (const subscription of this.#subscriptions) subscription.receive(event);
-      if ('checkpoint' in event) this.#failover.directory.refresh();
+    } catch {
+      // The next connection resumes every stream, or its failure makes the results poll.
     }
+    return hasEvents;
   }
+}
 
-  /** @param {Iterable<string>} namespaces @param {AbortSignal} [signal] */
-  async #open(namespaces, signal) {
-    const { directory } = this.#failover;
-    // Without a site, a central server would report the records of all sites.
-    const name = this.#site ?? directory.site ?? (await directory.discover()).site;
-    const site = name === '*' ? null : name;
-    const call = feedCall(namespaces, { since: 'now', site, follow: Boolean(signal) });
-    return this.#failover.round({ ...call, signal });
-  }
-
-  /**
-   * Returns why this subscription alone gets no feed, or null.
-   * @param {Subscription} one
-   */
-  #check(one) {
-    return this.#open(one.namespaces).then(reply => reply.close()).then(() => null, error => error);
-  }
-
-  /** One refused namespace fails the whole request, so each subscription is checked alone. */
-  async #suspendRefused() {
-    for (const subscription of this.#active) {
-      const error = await this.#check(subscription);
-      if (!isTransient(error) && !subscription.isSuspended) this.#suspend(subscription, error);
-    }
-  }
-
-  /** @param {Subscription} subscription @param {Error | null} error */
-  async #suspend(subscription, error) {
-    subscription.isSuspended = true;
-    for (let failures = 1; error && this.#subscriptions.has(subscription); failures++) {
-      subscription.reporter.failed(error);
-      await sleep(backoff(failures));
-      error = await this.#check(subscription);
-    }
-    subscription.isSuspended = false;
-    if (this.#subscriptions.has(subscription)) this.#include(subscription);
+/**
+ * Yields the fields of each server-sent event. The field `stream` holds until the next one.
+ * @param {Reply} reply
+ */
+async function* readServerEvents(reply) {
+  /** @type {Record<string, string>} */
+  let fields = {};
+  for await (const line of readLines(reply)) {
+    const colon = line.indexOf(':');
+    if (colon > 0) fields[line.slice(0, colon)] = line.slice(colon + 1).trimStart();
+    if (line) continue;
+    yield fields;
+    fields = { stream: fields.stream };
   }
 }

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 import { checkETag, resemblesCondition } from './conditions.js';
 
-const commonOptions =
-  ['ack', 'wait', 'ifMatch', 'ifAbsent', 'idempotencyKey', 'retry', 'origin', 'timeout', 'site'];
+const commonOptions = [
+  'ack', 'wait', 'ifMatch', 'ifAbsent', 'idempotencyKey', 'idempotency', 'retry', 'origin',
+  'timeout', 'site',
+];
 // The server refuses those that do not apply to an operation.
 const fileOptions = [...commonOptions, 'contentType', 'ttl', 'series'];
 const recordOptions = [...fileOptions, 'queue'];
@@ -18,7 +20,7 @@ const lenientOptions = {
   put: recordOptions,
   patch: recordOptions,
   delete: [...commonOptions, 'queue'],
-  increment: [...recordOptions, 'floor'],
+  increment: [...recordOptions, 'floor', 'holder', 'rights'],
   batch: [...recordOptions, 'skipUnchanged'],
 };
 
@@ -31,7 +33,9 @@ const knownOptions = {
   deleteFile: commonOptions,
   getFile: ['start', 'end', 'site', 'signal'],
   fetch: ['headers', 'signal'],
-  delegate: ['name', 'allow', 'ttl', 'maxBytes', 'rate'],
+  delegate: ['name', 'allow', 'ttl', 'maxBytes', 'rate', 'previous'],
+  lease: ['majority', 'signal'],
+  consume: ['prefix', 'majority', 'signal', 'onerror'],
 };
 
 const formerNames = new Map([['match', 'ifMatch'], ['type', 'contentType']]);

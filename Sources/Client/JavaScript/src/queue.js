@@ -9,14 +9,14 @@ import { isOwn, mayBeOwn } from './owned.js';
 import { describeRow, timeAwaited, writeID } from './rows.js';
 import { childController, FailureReporter, notify, sleep } from './tasks.js';
 import { concernsRequestOnly, hasCode, isFinal } from './verdicts.js';
-import { Delivery, randomKey } from './writes.js';
+import { Delivery, randomID } from './writes.js';
 
 const drainInterval = 500;
 const cancelWaitMax = 10_000;
 
 /** Sends the writes of an outbox in order. Other pages or processes may be doing the same. */
 export class WriteQueue {
-  #client = randomKey();
+  #client = randomID();
   #failover;
   #identity;
   #handlers;
@@ -73,7 +73,7 @@ export class WriteQueue {
   async submit(request, timeout) {
     const { closed } = this.#failover.settings;
     closed.throwIfAborted();
-    const id = randomKey();
+    const id = randomID();
     const awaitedUntil = Math.min(Date.now() + Number(timeout), Number.MAX_SAFE_INTEGER);
     const write = { ...request, id, author: this.#client, awaitedUntil, sender: null };
     const pending = this.#track(write);

@@ -4,6 +4,7 @@
 /** @type {Record<string, (text: string) => unknown>} */
 const headerDecoders = {
   numbers: JSON.parse,
+  replayed: text => text === 'true',
   writes: text => Object.fromEntries(
     [...text.matchAll(/(\w+)=(\d+)/g)].map(([, name, count]) => [name, Number(count)])),
 };

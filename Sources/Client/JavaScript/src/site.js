@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-/* global AbortController, console, Headers */
+/* global AbortController, console */
 import { Directory } from './directory.js';
 import { downloadFile, fetchPath } from './downloads.js';
+import { LeaseLost } from './errors.js';
 import { Failover } from './failover.js';
 import { followFeed } from './feed.js';
 import { indexedServers } from './indexeddb.js';
-import { SharedFeed } from './live.js';
+import { consumeEvents, Lease } from './leases.js';
 import { checkBatchWrite, optionChecker } from './options.js';
 import { keyPath, queryString, segment } from './paths.js';
 import { WriteQueue } from './queue.js';
@@ -13,7 +14,9 @@ import { decodeRows, joinPages, jsonQuery, listPages, postJSON, readPage } from 
 import { readRecord, urlQuery } from './reads.js';
 import { resultOf } from './results.js';
 import { queueStorage } from './storage.js';
+import { Subscriptions } from './subscription.js';
 import { notify, sleep } from './tasks.js';
+import { TokenSource } from './tokens.js';
 import { asBlob } from './values.js';
 import { ListView, QueryView } from './views.js';
 import { Delivery, prepareWrite } from './writes.js';
@@ -39,8 +42,7 @@ export class Site {
   #isStrict;
   #check;
   #failover;
-  /** @type {Map<string | undefined, SharedFeed>} */
-  #feeds = new Map();
+  #subscriptions;
   #outbox;
   #queue;
 
@@ -53,13 +55,13 @@ export class Site {
     const checked = this.#check('Site', options);
     const { token, patience = 2000, timeout = 10_000, queueLimit = 10_000 } = checked;
     const { servers = location ? [location.origin] : [] } = checked;
-    // A token that cannot be a header would later look like an outage.
-    new Headers({ Authorization: `Bearer ${token}` });
+    const tokens = new TokenSource(token, Math.max(timeout, patience));
     const directory = new Directory(servers, patience, location ? indexedServers() : null);
     this.#failover = new Failover(directory, {
-      token, patience: Number(patience), timeout: Number(timeout), closed: this.#life.signal, warn,
+      tokens, patience: Number(patience), timeout: Number(timeout), closed: this.#life.signal, warn,
       trouble: error => this.ontrouble(error),
     });
+    this.#subscriptions = new Subscriptions(this.#failover);
     const storage = queueStorage(checked, warn);
     this.#queue = storage && new WriteQueue(this.#failover, storage, queueLimit, this);
     this.#outbox = this.#queue?.outbox;
@@ -128,19 +130,47 @@ export class Site {
   live(namespace, callback, options) {
     const { prefix = '', onerror } = this.#check('live', options);
     const view = new ListView(this.#failover, { namespace, prefix }, callback);
-    return this.#feed().subscribe(view, onerror);
+    return this.#subscriptions.add(view, onerror);
   }
 
   /** @type {Api.Site['liveQuery']} */
   liveQuery(namespace, query, callback, options) {
     const { onerror } = this.#check('liveQuery', options);
     const view = new QueryView(this.#failover, { namespace, query }, callback);
-    return this.#feed(query.site).subscribe(view, onerror);
+    return this.#subscriptions.add(view, onerror);
   }
 
   /** @type {Api.Site['changes']} */
   changes(namespaces, options) {
     return followFeed(this.#failover, [namespaces].flat(), this.#check('changes', options));
+  }
+
+  /** @type {Api.Site['lease']} */
+  async lease(name, work, options) {
+    const { majority, signal } = this.#check('lease', options);
+    if (typeof work !== 'function') throw new TypeError('lease takes a function to run');
+    return new Lease(this.#failover, name, majority).hold(work, signal);
+  }
+
+  /** @type {Api.Site['consume']} */
+  async consume(name, namespace, handler, options) {
+    const { prefix, majority, signal, onerror } = this.#check('consume', options);
+    if (typeof handler !== 'function') throw new TypeError('consume takes a function as handler');
+    /** @type {Consumer} */
+    const consumer = {
+      selection: { namespace, prefix },
+      handler,
+      write: (writes, { id, repeat }) => this.batch(writes,
+        { idempotencyKey: `${name}/${id}`, idempotency: 'key', retry: repeat, queue: false }),
+      onerror: onerror ?? ((error, { key }) => this.#warn(`${name} failed on ${key}: ${error}`)),
+    };
+    const isStopped = () => signal?.aborted || this.#life.signal.aborted;
+    while (!isStopped()) {
+      const lease = new Lease(this.#failover, name, majority);
+      await lease.hold(term => consumeEvents(lease, term, consumer), signal).catch(error => {
+        if (!isStopped() && !(error instanceof LeaseLost)) throw error;
+      });
+    }
   }
 
   /** @type {Api.Site['put']} */
@@ -164,9 +194,9 @@ export class Site {
 
   /** @type {Api.Site['increment']} */
   async increment(namespace, key, by, options) {
-    const { floor, ...rest } = this.#check('increment', options);
+    const { floor, holder, rights, ...rest } = this.#check('increment', options);
     const path = `${keyPath('records', namespace, key)}/increment`;
-    return this.#write({ method: 'POST', path, value: { by, floor } }, rest);
+    return this.#write({ method: 'POST', path, value: { by, floor, holder, rights } }, rest);
   }
 
   /** @type {Api.Site['batch']} */
@@ -247,16 +277,6 @@ export class Site {
 
   /** @type {Api.Site['forget']} */
   forget(write) { return this.discard(write); }
-
-  /**
-   * Only a feed that names its site reaches that site's partition of the centre.
-   * @param {string} [site]
-   */
-  #feed(site) {
-    const feed = this.#feeds.get(site) ?? new SharedFeed(this.#failover, site);
-    this.#feeds.set(site, feed);
-    return feed;
-  }
 
   /** @param {WriteRequest} request @param {Api.PutOptions & Api.Queueing} options */
   #write(request, options) {

@@ -1,77 +1,94 @@
 // SPDX-License-Identifier: Apache-2.0
-import { backoff, childController, FailureReporter, notify, sleep } from './tasks.js';
+/* global performance */
+import { pollInterval } from './feed.js';
+import { SharedConnection } from './live.js';
+import { childController, FailureReporter, notify, Semaphore, sleep } from './tasks.js';
 
-const reloadInterval = 100;
+/** A browser has six connections to a server. The streams, probes and writes need the others. */
+const concurrentReadsMax = 2;
+const rereadInterval = 100;
+/** A stream that ends sooner has failed, and the pause before the next one grows to the maximum. */
+const stableTime = 5000;
+const streamPauseMax = 30_000;
 
-/** Keeps one view current with the feed of one server, and retries its failures. */
-export class Subscription {
-  /** Whether the servers refuse a feed of this view's namespaces. */
-  isSuspended = false;
-  #view;
-  #loads;
-  /** @type {Attachment | null} */
-  #attachment = null;
+/** Keeps views current: each from its stream while a server sends one, and otherwise by polling. */
+export class Subscriptions {
+  #failover;
+  #connection;
+  #reads = new Semaphore(concurrentReadsMax);
 
-  /**
-   * @param {View} view
-   * @param {import('./tasks.js').Semaphore} loads
-   * @param {(error: Error) => void} onerror
-   */
-  constructor(view, loads, onerror) {
-    this.#view = view;
-    this.#loads = loads;
-    this.namespaces = view.namespaces;
-    this.reporter = new FailureReporter(onerror);
+  /** @param {Failover} failover */
+  constructor(failover) {
+    this.#failover = failover;
+    this.#connection = new SharedConnection(failover);
   }
 
-  /**
-   * The server's feed must already be open, so that no change is missed.
-   * @param {string} server
-   */
-  attach(server) {
-    this.detach();
-    this.#attachment = { server, life: childController(), isStale: true, isLoading: false };
-    this.#load(this.#attachment);
+  /** @param {View} view @param {(error: Error) => void} onerror */
+  add(view, onerror = this.#failover.settings.trouble) {
+    this.#failover.settings.closed.throwIfAborted();
+    const life = childController(this.#failover.settings.closed);
+    this.#run(view, new FailureReporter(onerror), life.signal);
+    return { stop: () => life.abort() };
   }
 
-  detach() {
-    this.#attachment?.life.abort();
-    this.#attachment = null;
-  }
-
-  /** @param {Api.FeedEvent} event */
-  receive(event) {
-    if (!this.#attachment) return;
-    if ('checkpoint' in event) {
-      notify(() => this.#view.publish());
-      this.#load(this.#attachment);
-    } else if (this.namespaces.includes(event.scope.split('@')[0]) && !this.#view.apply(event)) {
-      this.#attachment.isStale = true;
-    }
-  }
-
-  /** @param {Attachment} attachment */
-  async #load(attachment) {
-    if (attachment.isLoading) return;
-    attachment.isLoading = true;
-    const { server, life: { signal } } = attachment;
-    for (let failures = 0; attachment.isStale && !signal.aborted;) {
-      let matchesFeed = false;
-      try {
-        matchesFeed = await this.#loads.run(() => {
-          signal.throwIfAborted();
-          attachment.isStale = false;
-          return this.#view.load({ preferred: server, signal });
-        });
-        if (!signal.aborted) notify(() => this.#view.publish(this.reporter.recovered()));
-      } catch (error) {
-        if (!signal.aborted && error.name !== 'AbortError') this.reporter.failed(error);
+  /** @param {View} view @param {FailureReporter} reporter @param {AbortSignal} signal */
+  async #run(view, reporter, signal) {
+    const { directory } = this.#failover;
+    let failures = 0;
+    let pausedUntil = 0;
+    let isReadable = true;
+    const mayStream = () =>
+      isReadable && directory.hasStreams && view.stream && performance.now() >= pausedUntil;
+    await directory.refresh();
+    while (!signal.aborted) {
+      if (mayStream()) {
+        const start = performance.now();
+        await this.#stream(view, signal);
+        failures = performance.now() - start < stableTime ? failures + 1 : 0;
+        pausedUntil = performance.now() + Math.min(250 * (2 ** failures - 1), streamPauseMax);
       }
-      // Another server's result may lack changes that this feed has already reported.
-      attachment.isStale ||= !matchesFeed;
-      failures = matchesFeed ? 0 : failures + 1;
-      await sleep(matchesFeed ? reloadInterval : backoff(failures), signal);
+      try {
+        await this.#read(view, { signal });
+        isReadable = true;
+        notify(() => view.publish(reporter.recovered()));
+      } catch (error) {
+        isReadable = false;
+        if (!signal.aborted) reporter.failed(error);
+      }
+      if (!mayStream()) await sleep(pollInterval, signal);
     }
-    attachment.isLoading = false;
+  }
+
+  /** @param {View} view @param {Routing & {signal: AbortSignal}} routing */
+  async #read(view, routing) {
+    await this.#reads.run(() => view.read(routing));
+    routing.signal.throwIfAborted();
+  }
+
+  /**
+   * Feeds a view from its stream until that ends.
+   * @param {View} view
+   * @param {AbortSignal} stop
+   */
+  async #stream(view, stop) {
+    const life = childController(stop);
+    const { signal } = life;
+    let reading = Promise.resolve();
+    let isDue = false;
+    const reread = async (/** @type {string} */ preferred) => {
+      isDue = false;
+      await this.#read(view, { preferred, signal });
+      notify(() => view.publish());
+      await sleep(rereadInterval, signal);
+    };
+    const receive = (/** @type {StreamEvent} */ event) => {
+      if (view.apply(event) || isDue) return;
+      isDue = true;
+      // The poll after the stream's end reports the failure.
+      reading = reading.then(() => reread(event.server)).catch(() => life.abort());
+    };
+    this.#connection.add({ request: () => view.stream, receive, life });
+    await new Promise(resolve => signal.addEventListener('abort', resolve));
+    await reading;
   }
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-/* global Blob, fetch, Headers, performance, TextDecoder */
+/* global Blob, clearTimeout, fetch, Headers, performance, setTimeout, TextDecoder */
 import { Refused } from './errors.js';
 import { childController, sleep } from './tasks.js';
 
@@ -47,7 +47,7 @@ export class Transport {
 
   /** @param {string} server @param {Call} call @returns {Promise<Reply>} */
   async #exchange(server, call) {
-    const { token, closed } = this.#settings;
+    const { tokens: { current: token }, closed } = this.#settings;
     const headers = new Headers({ Accept: 'application/json' });
     if (token) headers.set('Authorization', `Bearer ${token}`);
     for (const [name, value] of Object.entries(call.headers ?? {})) {
@@ -64,17 +64,40 @@ export class Transport {
       close();
       throw error;
     };
+    if (call.timeout) {
+      const timer = setTimeout(() => {
+        this.#directory.failed(server);
+        connection.abort(new Error(`${server} did not respond within ${call.timeout} ms`));
+      }, call.timeout);
+      signal.addEventListener('abort', () => clearTimeout(timer));
+    }
     const request = fetch(server + call.path, { method, headers, body, cache, signal });
     const response = await watch(request, { delay }).catch(fail);
-    const reader = response.body?.getReader();
-    const isStream = call.isStream && response.ok && reader;
+    const reader = response.body?.getReader?.() ?? wholeBodyReader(response);
+    const isStream = call.isStream && response.ok;
     const isEndless = /ndjson|event-stream/.test(response.headers.get('Content-Type') ?? '');
     const pace = { delay: isStream ? heartbeatInterval : delay, isEndless };
-    const read = async () => reader && (await watch(reader.read(), pace).catch(fail)).value;
+    const read = async () => (await watch(reader.read(), pace).catch(fail)).value;
     const bytes = isStream ? new Uint8Array() : await readAll(read).finally(close);
     const text = new TextDecoder().decode(bytes);
     return { server, status: response.status, headers: response.headers, bytes, text, read, close };
   }
+}
+
+/**
+ * Returns the body of a response that has no stream as one chunk.
+ * @param {Response} response
+ * @returns {{read(): Promise<{value?: Uint8Array}>}}
+ */
+function wholeBodyReader(response) {
+  let isRead = false;
+  return {
+    async read() {
+      if (isRead) return {};
+      isRead = true;
+      return { value: new Uint8Array(await response.arrayBuffer()) };
+    },
+  };
 }
 
 /** @param {Reply['read']} read */

@@ -1,29 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 // The two kinds of live result. See `View` in internal.d.ts.
-import { jsonQuery, listPages, Page, runQuery } from './reads.js';
-import { stringify } from './values.js';
+import { feedCall, readEvents } from './feed.js';
+import { namespacePath } from './paths.js';
+import { joinPages, jsonQuery, listPages, Page, runQuery } from './reads.js';
+import { notify } from './tasks.js';
+import { decodeRecord, parseExactly, stringify } from './values.js';
+import { isTransient } from './verdicts.js';
 
 /**
  * Entries of a log can share a key.
  * @param {Api.ListedRecord} record
  */
-const entryOf = record => record.twin ? `${record.author}/${record.sequence}` : '';
+const entryOf = record => `${record.author}/${record.sequence}`;
 
 /**
- * The records under a prefix. It is read once, and then updated from the feed.
+ * The records under a prefix. It is listed once, and then updated from the feed of that prefix.
  * @implements {View}
  */
 export class ListView {
   #failover;
-  #prefix;
+  #range;
   #callback;
   /** @type {Map<string, Map<string, Api.ListedRecord>>} */
   #records = new Map();
-  /**
-   * The keys that the feed has reported during a load.
-   * @type {Set<string> | null}
-   */
-  #overtaken = null;
+  /** @type {string | undefined} */
+  #cursor;
   #hasChanged = false;
 
   /**
@@ -31,66 +32,96 @@ export class ListView {
    * @param {{namespace: string, prefix: string}} range
    * @param {(records: Api.ListedRecord[]) => void} callback
    */
-  constructor(failover, { namespace, prefix }, callback) {
-    this.namespaces = [namespace];
+  constructor(failover, range, callback) {
     this.#failover = failover;
-    this.#prefix = prefix;
+    this.#range = range;
     this.#callback = callback;
   }
 
+  get stream() { return this.#cursor ? { path: this.#feed(true).path } : null; }
+
   /** @param {Routing} routing */
-  async load(routing) {
-    const overtaken = this.#overtaken = new Set();
-    const options = { prefix: this.#prefix, ...routing };
-    let isFromPreferred = true;
-    this.#records.clear();
-    for await (const page of listPages(this.#failover, this.namespaces[0], options)) {
-      routing.signal?.throwIfAborted();
-      isFromPreferred &&= page.server === routing.preferred;
-      for (const record of page.records) {
-        const isSecondEntry = record.twin && this.#records.has(record.key);
-        if (!overtaken.has(record.key) || isSecondEntry) this.#insert(record);
+  async read(routing) {
+    if (this.#cursor) {
+      try {
+        const reply = await this.#failover.round({ ...this.#feed(false), ...routing });
+        for await (const event of readEvents(reply)) this.#receive(event);
+        return;
+      } catch (error) {
+        // A new list replaces a lost cursor, and gives the reason for any other refusal.
+        if (isTransient(error)) throw error;
       }
     }
-    this.#overtaken = null;
+    const { namespace, prefix } = this.#range;
+    this.#cursor = undefined;
+    const records = await joinPages(listPages(this.#failover, namespace, { prefix, ...routing }));
+    this.#records.clear();
+    for (const record of records) this.#receive(record);
+    this.#cursor = records.cursor;
     this.#hasChanged = true;
-    return isFromPreferred;
   }
 
-  /** @param {Api.ListedRecord} record */
-  apply(record) {
-    if (!record.key.startsWith(this.#prefix)) return true;
-    this.#overtaken?.add(record.key);
-    if (record.deleted) this.#records.delete(record.key);
-    else this.#insert(record);
-    this.#hasChanged = true;
+  /** @param {StreamEvent} event */
+  apply({ event, data }) {
+    if (event === 'change') this.#receive(decodeRecord(JSON.parse(data)));
+    if (event === 'checkpoint') {
+      this.#receive(JSON.parse(data));
+      notify(() => this.publish());
+    }
     return true;
   }
 
-  publish() {
-    if (this.#overtaken || !this.#hasChanged) return;
+  publish(isForced = false) {
+    if (!this.#hasChanged && !isForced) return;
     this.#hasChanged = false;
     const sorted = [...this.#records].sort(([one], [other]) => one < other ? -1 : 1);
     this.#callback(sorted.flatMap(([, entries]) => [...entries.values()]));
   }
 
-  /** @param {Api.ListedRecord} record */
-  #insert(record) {
-    const entries = this.#records.get(record.key) ?? new Map();
-    this.#records.set(record.key, entries.set(entryOf(record), record));
+  /** @param {boolean} follow */
+  #feed(follow) {
+    const { namespace, prefix } = this.#range;
+    // Without a site, a central server would report the records of all sites.
+    const { site } = this.#failover.directory;
+    return feedCall([namespace], { prefix: prefix || null, site, since: this.#cursor, follow });
+  }
+
+  /** @param {Api.FeedEvent} event */
+  #receive(event) {
+    if ('checkpoint' in event) {
+      this.#cursor = event.checkpoint;
+      return;
+    }
+    const entries = event.twin && this.#records.get(event.key) || new Map();
+    if (event.deleted) this.#records.delete(event.key);
+    else this.#records.set(event.key, entries.set(entryOf(event), event));
+    this.#hasChanged = true;
   }
 }
 
+/** @param {{site?: string, key: string}} row */
+const rowID = ({ site, key }) => `${site} ${key}`;
+
 /**
- * The first page of a query. The server evaluates it again after each change to its namespaces.
+ * The first page of a query. The server evaluates it once for all clients, and sends edits.
  * @implements {View}
  */
 export class QueryView {
   #failover;
   #query;
+  #request;
   #callback;
-  /** @type {Api.Page | null} */
-  #unpublished = null;
+  /** @type {{server: string, result: any}} */
+  #response = { server: '', result: null };
+  /**
+   * The server's name for the result, unless that came from a poll.
+   * @type {string | undefined}
+   */
+  #tag;
+  /** @type {{place?: number, record: any}[]} */
+  #edits = [];
+  /** Events lack the `stale` and `missing` of other sites, and cannot tell twins apart. */
+  #needsReads;
   #published = '';
 
   /**
@@ -99,30 +130,68 @@ export class QueryView {
    * @param {(page: Api.Page) => void} callback
    */
   constructor(failover, { namespace, query }, callback) {
-    this.namespaces = query.join ? [namespace, query.join.namespace] : [namespace];
     this.#failover = failover;
     this.#query = jsonQuery(namespace, query);
+    this.#request = streamOfQuery(namespace, query);
+    this.#needsReads = Boolean(query.site);
     this.#callback = callback;
   }
 
+  get stream() { return this.#request && { ...this.#request, last_event_id: this.#tag }; }
+
   /** @param {Routing} routing */
-  async load(routing) {
-    const response = await runQuery(call => this.#failover.round(call), this.#query, routing);
-    routing.signal?.throwIfAborted();
-    this.#unpublished = new Page(this.#failover, this.#query, response);
-    return response.server === routing.preferred;
+  async read(routing) {
+    this.#tag = undefined;
+    this.#response = await runQuery(call => this.#failover.round(call), this.#query, routing);
   }
 
-  apply() { return false; }
+  /** @param {StreamEvent} event */
+  apply({ event, id, data, server }) {
+    const members = parseExactly(data);
+    if (event === 'open') this.#edits = [];
+    if (['enter', 'change', 'leave'].includes(event)) this.#edits.push(members);
+    if (members.warning || members.record?.twin) this.#needsReads = true;
+    if (event !== 'answer' && event !== 'told') return true;
+    const edits = this.#edits.splice(0);
+    if (this.#needsReads) return false;
+    const result = event === 'answer' ? members : editedResult(this.#response.result, edits);
+    this.#response = { server, result };
+    this.#tag = id;
+    notify(() => this.publish());
+    return true;
+  }
 
   publish(isForced = false) {
-    const page = this.#unpublished;
-    if (!page) return;
-    this.#unpublished = null;
+    /** @type {Api.Page} */
+    const page = new Page(this.#failover, this.#query, this.#response);
     const { records, total, facets, stale, missing } = page;
     const content = stringify([records, total, facets, stale?.total, missing, Boolean(page.page)]);
     if (content === this.#published && !isForced) return;
     this.#published = content;
     this.#callback(page);
   }
+}
+
+/**
+ * Returns null for a scan, which no server follows, and for a request that cannot be sent. Reading
+ * the latter reports the mistake, whereas its stream would fail the whole connection.
+ * @param {string} namespace
+ * @param {Api.Query} query
+ */
+function streamOfQuery(namespace, query) {
+  try {
+    const path = namespacePath('query', namespace);
+    return query.scan ? null : { path, query: parseExactly(stringify(query)) };
+  } catch {
+    return null;
+  }
+}
+
+/** @param {{records: any[]}} result @param {{place?: number, record: any}[]} edits */
+function editedResult(result, edits) {
+  const edited = new Set(edits.map(edit => rowID(edit.record)));
+  const records = result.records.filter(row => !edited.has(rowID(row)));
+  // The server sends the places in ascending order.
+  for (const { place, record } of edits) if (place !== undefined) records.splice(place, 0, record);
+  return { ...result, records };
 }

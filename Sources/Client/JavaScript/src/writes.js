@@ -11,7 +11,7 @@ const requestBytesMax = 4 * 960 * 1024;
 const fileBytesMax = 64 * 1024 * 1024;
 
 /** Pages without TLS have no crypto.randomUUID. */
-export const randomKey = () => [...crypto.getRandomValues(new Uint8Array(16))]
+export const randomID = () => [...crypto.getRandomValues(new Uint8Array(16))]
   .map(byte => byte.toString(16).padStart(2, '0')).join('');
 
 /**
@@ -41,7 +41,7 @@ export function prepareWrite({ method, path, value }, options) {
   }
   if (idempotencyKey?.trim() === '') throw new TypeError("'idempotencyKey' must not be empty");
   const write = {
-    name: idempotencyKey ?? randomKey(),
+    name: idempotencyKey ?? randomID(),
     method,
     path: path + queryString({ ack, wait, ttl, series, site }),
     type: options.contentType ??
@@ -49,12 +49,13 @@ export function prepareWrite({ method, path, value }, options) {
     match,
     ifAbsent,
     origin: options.origin,
+    idempotency: options.idempotency,
     skipUnchanged: options.skipUnchanged,
     body,
     delay: waitMilliseconds(wait ?? '500ms'),
     isShared: options.retry ?? Boolean(idempotencyKey),
   };
-  for (const field of [write.type, write.name, match, write.origin]) {
+  for (const field of [write.type, write.name, match, write.origin, write.idempotency]) {
     new Headers({ field: field ?? '' });
   }
   return write;
@@ -93,7 +94,7 @@ export class Delivery {
       }
       try {
         const reply = await this.#failover.round(call, this.#attempts);
-        return resultOf(reply, JSON.parse(reply.text || '{}'));
+        return { replayed: false, ...resultOf(reply, JSON.parse(reply.text || '{}')) };
       } catch (error) {
         // A success whose body cannot be read is as good as no response.
         if (error instanceof SyntaxError) this.isShared = true;
@@ -117,6 +118,7 @@ export class Delivery {
       'Content-Type': body === null ? null : type,
       'If-Match': match,
       'If-None-Match': ifAbsent ? '*' : null,
+      'Mesh-Idempotency': this.#write.idempotency,
       'Mesh-Origin': this.#write.origin,
       Prefer: this.#write.skipUnchanged ? 'skip-unchanged' : null,
     };

@@ -3,6 +3,9 @@
 /** The major version of this interface. */
 export const version: string;
 
+/** Returns 32 random hexadecimal digits. Unlike `crypto.randomUUID`, it works without TLS. */
+export function randomID(): string;
+
 /** The servers of one site, used as one. All durations that are numbers are milliseconds. */
 export class Site {
   constructor(options?: SiteOptions);
@@ -59,6 +62,18 @@ export class Site {
   changes<T = any>(
     namespaces: string | string[], options?: FeedOptions): AsyncIterableIterator<FeedEvent<T>>;
 
+  /**
+   * Waits until this call holds the site's lease, runs `work`, and releases it. If it is lost
+   * first, the term's signal aborts, and the call throws `LeaseLost` once `work` has ended.
+   */
+  lease<T>(name: string, work: (term: Term) => T | Promise<T>, options?: LeaseOptions): Promise<T>;
+  /**
+   * Handles each change of a namespace, one at a time, whenever this call holds the lease. It
+   * returns when `signal` aborts or the client closes, and throws if a server refuses the service.
+   */
+  consume<T = any>(
+    name: string, namespace: string, handler: Handler<T>, options?: ConsumeOptions): Promise<void>;
+
   /** Stores a binary value unchanged, and any other as JSON. */
   put(
     namespace: string, key: string, value: unknown,
@@ -71,7 +86,7 @@ export class Site {
     options?: WriteOptions & Conditions & Queueing): Promise<WriteResult>;
   increment(
     namespace: string, key: string, by: number,
-    options?: WriteOptions & Conditions & Queueing & { floor?: 0 }): Promise<WriteResult>;
+    options?: WriteOptions & Conditions & Queueing & Rights): Promise<WriteResult>;
   /** Applies all writes or none. */
   batch(writes: BatchWrite[], options?: BatchOptions & Queueing): Promise<WriteResult>;
 
@@ -151,8 +166,12 @@ export class QueueFull extends Error {
   outcome: 'unavailable';
 }
 
+/** The lease has expired, or another instance holds it. */
+export class LeaseLost extends Error {}
+
 export interface SiteOptions {
-  token?: string | null;
+  /** A function is called at first use and after a 401. Its tokens must have the same name. */
+  token?: string | null | (() => string | Promise<string>);
   /** Where discovery starts. In a browser, the default is the page's origin. */
   servers?: string[];
   /** How long a server may show no sign of life. The default is 2,000. */
@@ -201,12 +220,46 @@ export interface Live {
   stop(): void;
 }
 
+export interface LeaseOptions {
+  /** Holds the lease only while the server in use reaches most of the site's servers. */
+  majority?: boolean;
+  /** Stops the wait, and aborts the term's signal. */
+  signal?: AbortSignal;
+}
+
+/** One period in which an instance holds a lease. */
+export interface Term {
+  /** The fencing number, which grows with every change of holder. */
+  fence: number;
+  /** Aborts when the lease is lost or the call is stopped. */
+  signal: AbortSignal;
+}
+
+export interface ConsumeOptions extends LeaseOptions {
+  prefix?: string;
+  /** Receives each failure of the handler or of its writes. The default is `onwarning`. */
+  onerror?: (error: Error, event: ConsumedEvent) => void;
+}
+
+export interface ConsumedEvent<T = any> extends ListedRecord<T>, Term {
+  /** Identifies the event on every server. */
+  id: string;
+  /** Whether a handler may have been given this event before. */
+  repeat: boolean;
+}
+
+/** The writes that a handler returns are one batch, which counts once and is never queued. */
+export type Handler<T = any> =
+  (event: ConsumedEvent<T>) => BatchWrite[] | undefined | Promise<BatchWrite[] | void> | void;
+
 export interface WriteOptions extends AtSite {
   ack?: 'local' | 'central' | 'delivered' | `site:${number}`;
   /** How long the server waits for `ack` or for rights, such as '2s'. */
   wait?: string;
   /** By default, the key is random. */
   idempotencyKey?: string;
+  /** With 'key', another request under the same key is a replay, and not a mistake. */
+  idempotency?: 'key';
   /** Whether the write may have been sent before. This is assumed if a key is given. */
   retry?: boolean;
   /** Marks the write in the feed. An increment takes no mark. */
@@ -240,6 +293,14 @@ export interface BatchOptions extends WriteOptions {
   skipUnchanged?: boolean;
 }
 
+export interface Rights {
+  floor?: 0;
+  /** At a central server, who may sell what the increment adds. An increment of 0 moves rights. */
+  holder?: 'central' | 'site';
+  /** How many rights an increment of 0 moves. The default is all. */
+  rights?: number;
+}
+
 export interface Queueing {
   /** False bypasses the queue. */
   queue?: boolean;
@@ -252,7 +313,7 @@ export type BatchWrite = {
   | { op: 'put'; contentType?: string; content_type?: string; ttl?: string; series?: string } &
     ({ value: unknown } | { text: string } | { base64: string })
   | { op: 'patch'; value: object; ttl?: string }
-  | { op: 'increment'; by: number; floor?: 0 }
+  | { op: 'increment'; by: number } & Rights
   | { op: 'delete' });
 
 export interface ReceiptNumber {
@@ -278,6 +339,8 @@ export interface Written extends Caveats {
   ack: string;
   /** This is false if `wait` ran out first. The write has taken effect all the same. */
   reached: boolean;
+  /** Whether an earlier request with the same idempotency key had taken effect. */
+  replayed?: boolean;
   etags: string[];
   /** What a batch with `skipUnchanged` did. */
   writes?: { new: number; changed: number; unchanged: number };
@@ -302,6 +365,8 @@ export interface Metadata extends Caveats {
   siblings: number;
   content_type?: string;
   author?: string;
+  /** The name of the token that wrote the record, where it is known. */
+  writer?: string;
   expires?: string;
   numbers?: ReceiptNumber[];
 }
@@ -350,6 +415,7 @@ export interface Match<T = any> {
   key: string;
   value: T;
   etag: string;
+  writer?: string;
   joined?: Match[];
   [member: string]: unknown;
 }
@@ -401,6 +467,8 @@ export interface DelegateOptions {
   ttl?: string;
   maxBytes?: number;
   rate?: number;
+  /** A guest's earlier token, which may have expired. The new one gets the same name. */
+  previous?: string;
 }
 
 export interface Token extends Caveats {
@@ -435,6 +503,7 @@ export interface StoredWrite {
   body: string | Blob | null;
   ifAbsent?: boolean;
   origin?: string;
+  idempotency?: 'key';
   skipUnchanged?: boolean;
   delay?: number;
   id?: string;

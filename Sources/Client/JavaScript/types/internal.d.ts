@@ -12,7 +12,7 @@ interface JSON {
 }
 
 interface Settings {
-  token?: string | null;
+  tokens: import('../src/tokens.js').TokenSource;
   patience: number;
   timeout: number;
   closed: AbortSignal;
@@ -37,6 +37,8 @@ interface Call extends Routing {
   cache?: RequestCache;
   /** How many milliseconds the server may stay silent on purpose. */
   delay?: number;
+  /** After how many milliseconds to leave a server, even if it shows signs of life. */
+  timeout?: number;
   /** When to stop waiting for a server that throttles, as `performance.now()`. */
   deadline?: number;
   /** Whether the caller takes the body from `Reply.read`, and closes the reply. */
@@ -77,23 +79,36 @@ interface PagedQuery {
   call(tokens: { page?: string; scan?: string }): Call;
 }
 
-/** A result that the feed keeps current. */
+/** A result that a stream or polling keeps current. */
 interface View {
-  namespaces: string[];
-  /** Reads the result, and returns whether all of it came from the preferred server. */
-  load(routing: Routing): Promise<boolean>;
-  /** Returns false if the change requires another load. */
-  apply(record: Api.ListedRecord): boolean;
+  /** Its element in the body of `POST /v1/streams`, or null if it has to be read. */
+  readonly stream: object | null;
+  /** Brings the result up to date without a stream. */
+  read(routing: Routing): Promise<void>;
+  /** Applies an event, and publishes what it completes. Returns false if it requires a read. */
+  apply(event: StreamEvent): boolean;
   /** Calls the application if the result has changed. */
   publish(isForced?: boolean): void;
 }
 
-/** The state of a subscription during one connection. */
-interface Attachment {
+interface StreamEvent {
+  event: string;
+  id?: string;
+  data: string;
   server: string;
+}
+
+interface Stream {
+  request(): View['stream'];
+  receive(event: StreamEvent): void;
   life: AbortController;
-  isStale: boolean;
-  isLoading: boolean;
+}
+
+interface Consumer {
+  selection: { namespace: string; prefix?: string };
+  handler: Api.Handler;
+  write(writes: Api.BatchWrite[], event: Api.ConsumedEvent): Promise<unknown>;
+  onerror(error: Error, event: Api.ConsumedEvent): void;
 }
 
 interface Outcome {
