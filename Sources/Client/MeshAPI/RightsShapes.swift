@@ -10,15 +10,18 @@ public struct CounterRightsView: Codable, Hashable, Sendable {
         public let rights: Int64
         /// Whether it seems to be running; nil if the responding server does not observe it.
         public let reachable: Bool?
+        /// True if these rights are set aside for the centre, and otherwise nil.
+        public let setAside: Bool?
 
-        package init(server: String, rights: Int64, reachable: Bool?) {
+        package init(server: String, rights: Int64, reachable: Bool?, setAside: Bool? = nil) {
+            self.setAside = setAside
             (self.server, self.rights, self.reachable) = (server, rights, reachable)
         }
     }
 
     /// The counter's value.
     public let value: Int64
-    /// Sorted by rights, largest first.
+    /// Sorted by rights, largest first. Those that are set aside come last.
     public let holders: [Holder]
 
     package init(value: Int64, holders: [Holder]) { (self.value, self.holders) = (value, holders) }

@@ -94,8 +94,10 @@ struct RightsCommand: AsyncParsableCommand {
             try await output.show {
                 let view = try await client.holders(of: key, in: namespace, site: place.site)
                 try output.list(view.holders, json: view, name: \.server) {
-                    let rows: [[String]] = view.holders.map {
-                        [$0.server, "\($0.rights)", $0.reachable.map(yesOrNo) ?? "-"]
+                    let rows: [[String]] = view.holders.map { holder in
+                        let note: String = holder.setAside == true ? " (set aside)" : ""
+                        let reachable: String = holder.reachable.map(yesOrNo) ?? "-"
+                        return [holder.server, "\(holder.rights)\(note)", reachable]
                     }
                     Console.table(
                         ["SERVER", "RIGHTS", "REACHABLE"], rows, noHeaders: output.noHeaders)

@@ -137,8 +137,52 @@ package struct CounterRights: Sendable {
         return CounterSum.clamped(target < source ? charge : min(charge, debt))
     }
 
-    /// The servers that have rights, the richest first.
-    package var holders: [Holder] { Self.holders(usableAmounts) }
+    /// The servers that have rights which are not set aside, the richest first.
+    package var holders: [Holder] { holders(in: .unreserved) }
+
+    /// The servers that can use rights of a pool, the richest first.
+    package func holders(in pool: RightsPool) -> [Holder] {
+        var amounts: [UInt64: Int128] = [:]
+        if pool != .reserved {
+            amounts = usableAmounts.filter { $0.value > 0 && !RightsReserve.isAccount($0.key) }
+        }
+        for reserve in reserves where pool != .unreserved {
+            guard let user = succession.user(ofReserve: reserve.shortID) else { continue }
+            amounts[user, default: 0] += Int128(reserve.amount)
+        }
+        return Self.holders(amounts)
+    }
+
+    /// How much of a pool a server may use now.
+    package func of(_ node: NodeID, in pool: RightsPool) -> Int64 {
+        let shortID: UInt64 = CounterCell.Transfer.shortID(of: node)
+        if shortID == succession.suspendedServer { return 0 }
+        return holders(in: pool).first { $0.shortID == shortID }?.amount ?? 0
+    }
+
+    /// The rights that are set aside, by `RightsReserve.account`, the richest first.
+    package var reserves: [Holder] {
+        Self.holders(balances.filter { RightsReserve.isAccount($0.key) })
+    }
+
+    package var reservedAmount: Int64 {
+        CounterSum.clamped(reserves.reduce(Int128(0)) { $0 + Int128($1.amount) })
+    }
+
+    /// The claims with which `node` takes up to `amount` from the reserves that it may use.
+    package func drawing(_ amount: Int64, by node: NodeID) -> [Holder] {
+        let ownID: UInt64 = CounterCell.Transfer.shortID(of: node)
+        guard ownID != succession.suspendedServer else { return [] }
+        var missing: Int64 = amount
+        var claims: [Holder] = []
+        for reserve in reserves
+        where missing > 0 && succession.user(ofReserve: reserve.shortID) == ownID {
+            let drawn: Int64 = min(missing, reserve.amount)
+            claims.append(Holder(shortID: reserve.shortID, amount: drawn))
+            missing -= drawn
+        }
+        return claims
+    }
 
     private static func holders(_ amounts: [UInt64: Int128]) -> [Holder] {
         amounts.map { Holder(shortID: $0.key, amount: CounterSum.clamped($0.value)) }

@@ -86,13 +86,22 @@ package struct RightsDirectory: Sendable {
     package private(set) var caughtUpWithFormer: Set<NodeID>?
     package private(set) var custody: [NodeID: RightsCustody] = [:]
     private var givingAway: [NodeID: RightsCustody] = [:]
+    /// The short ID of this server and of each central one, by `RightsReserve.account`.
+    private var reserveOwners: [UInt64: UInt64]
 
-    package init(own: NodeID, site: String) { (self.own, self.site) = (own, site) }
+    package init(own: NodeID, site: String) {
+        self.own = own
+        self.site = site
+        reserveOwners = [RightsReserve.account(of: own): CounterCell.Transfer.shortID(of: own)]
+    }
 
     package mutating func apply(_ update: Update) {
         switch update {
         case .site(let name, let servers):
             sites[name] = servers
+            for server in servers where server.isCentral {
+                reserveOwners[RightsReserve.account(of: server.node)] = server.shortID
+            }
             if name == site {
                 let former: [Server] = servers.filter { $0.state == .former && !$0.isCentral }
                 formerNeighbours = Set(former.map(\.node)).subtracting([own])
@@ -190,6 +199,7 @@ package struct RightsDirectory: Sendable {
             shard = shardMap?.ownedRange(of: scopeSite).owner
             // For a site's own counters, negative balances reduce the other servers' rights.
             succession.chargesDebts = true
+            if scopeSite != site { succession.reserveOwners = reserveOwners }
         }
         for siteName in relevant {
             for server in servers(of: siteName) where server.state == .former {

@@ -16,12 +16,20 @@ package struct RightsSuccession: Hashable, Sendable {
     /// Whether negative balances are deducted from other servers' rights. That is safe only for a
     /// site's own counters, where all servers know the same successors.
     var chargesDebts: Bool = false
+    /// The server of each `RightsReserve`. It is empty at the counter's site, which may use none.
+    var reserveOwners: [UInt64: UInt64] = [:]
 
     /// Every server keeps its rights.
     package init() {}
 
     /// The number of servers whose rights another server uses.
     package var count: Int { successors.count + standIns.count }
+
+    package var usesReserves: Bool { !reserveOwners.isEmpty }
+
+    func user(ofReserve account: UInt64) -> UInt64? {
+        reserveOwners[account].map { currentHolder(of: $0) }
+    }
 
     package var withoutStandIns: RightsSuccession {
         var succession: RightsSuccession = self

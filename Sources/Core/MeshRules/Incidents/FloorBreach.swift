@@ -19,6 +19,17 @@ package enum FloorBreach {
         return latest?.record.extensions[floorFlag.tag] != nil
     }
 
+    /// Whether clients subtract from these counters, but no server last did so with a floor.
+    package static func areUsedWithoutFloor(_ counters: [KeyState]) -> Bool {
+        let records: [Record] = counters.flatMap(\.stored).map(\.record)
+        if records.contains(where: { $0.extensions[floorFlag.tag] != nil }) { return false }
+        return records.contains { record in
+            // A cancellation of a repeated addition is a decrement that no client made.
+            guard let cell = CounterCell(record), cell.cancellations.isEmpty else { return false }
+            return cell.entries.flatMap(\.listed).contains { $0.amount < 0 }
+        }
+    }
+
     /// Flags the counter if this node uses a floor and a peer's cell lowered the total below zero.
     static func watch(
         _ counter: KeyName, before: [RecordVersion], at node: NodeID, in work: inout Workspace

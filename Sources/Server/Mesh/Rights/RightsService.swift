@@ -77,16 +77,19 @@ public struct RightsService: Sendable {
         let directory: RightsDirectory = store.rights.directory
         let known: [Certificate] = try store.certificates.latest()
         let rights = CounterRights(cells, succession: directory.succession(in: scope))
-        let holders: [CounterRightsView.Holder] = rights.holders.map { holder in
+        let reserves: [CounterRights.Holder] = rights.reserves
+        let holders: [CounterRightsView.Holder] = (rights.holders + reserves).map { holder in
             let certificate = known.first {
                 CounterCell.Transfer.shortID(of: $0.node) == holder.shortID
+                    || RightsReserve.account(of: $0.node) == holder.shortID
             }
             let digits = String(holder.shortID, radix: 16)
             return CounterRightsView.Holder(
                 server: certificate?.ticket.fullName
                     ?? String(repeating: "0", count: 16 - digits.count) + digits,
                 rights: holder.amount,
-                reachable: certificate.flatMap { isReachable($0, in: directory) })
+                reachable: certificate.flatMap { isReachable($0, in: directory) },
+                setAside: reserves.contains(holder) ? true : nil)
         }
         return CounterRightsView(value: CounterSum(cells).value, holders: holders)
     }

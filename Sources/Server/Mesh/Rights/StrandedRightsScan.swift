@@ -47,9 +47,13 @@ struct StrandedRightsScan: Sendable {
         guard blockerByOwner != lastBlockers || nextScan <= now else { return }
         lastBlockers = blockerByOwner
         nextScan = now.advanced(by: Self.interval)
-        // Try the sample first, and scan up to the full limit only if that finds nothing.
-        isStranded = try [Self.sampleSize, RightsService.examinedMax].contains {
-            try !store.rights.countCounters(groupedBy: blockerByOwner, examining: $0).counts.isEmpty
+        // Try the sample first, and scan up to the full limit only if that finds nothing. The page
+        // at that limit counts even without a floor, because the unexamined counters may have one.
+        isStranded = try [Self.sampleSize, RightsService.examinedMax].contains { limit in
+            let scan = try store.rights.countCounters(
+                groupedBy: blockerByOwner, examining: limit,
+                skippingFloorless: RightsService.examinedMax)
+            return !scan.counts.isEmpty
         }
     }
 }

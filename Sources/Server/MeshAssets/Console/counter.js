@@ -88,8 +88,8 @@ export function counter(record) {
     holders.length > 0 &&
       card("Shares", [
         facts(
-          holders.map(({ server, rights, reachable }) => [
-            server,
+          holders.map(({ server, rights, reachable, set_aside: isSetAside }) => [
+            isSetAside ? `${server} (set aside)` : server,
             [number(rights), " ", reachable === false && badge("bad", "Unreachable")],
           ]),
         ),

@@ -88,6 +88,8 @@ struct BatchReader {
                 var write = MeshWrite(try operation(parsed), key: parsed.key ?? [], in: name)
                 write.conditions = try conditions(parsed)
                 write.series = parsed.series
+                write.holder = parsed.holder
+                write.rights = parsed.rights
                 write.ttl = try parsed.ttl.map { try TimeToLive.parse($0) }
                 write.isParsedJSON = parsed.defaultType == "application/json"
                 currentWrite = nil
@@ -107,6 +109,8 @@ struct BatchReader {
         var defaultType = ""
         var by: Int64?
         var floor: Int64?
+        var holder: String?
+        var rights: Int64?
         var series: String?
         var ifMatch: String?
         var ifAbsent = false
@@ -122,7 +126,7 @@ struct BatchReader {
     /// The members for which null means absent.
     private static let nullable: Set = [
         "namespace", "content_type", "text", "base64", "if_match", "if_absent",
-        "floor", "ttl", "series",
+        "floor", "holder", "rights", "ttl", "series",
     ]
 
     private mutating func members() throws -> Members {
@@ -143,6 +147,8 @@ struct BatchReader {
             case "value": parsed.setBody(try json.raw(), of: "application/json")
             case "by": parsed.by = try json.integer()
             case "floor": parsed.floor = try json.integer()
+            case "holder": parsed.holder = try json.text()
+            case "rights": parsed.rights = try json.integer()
             case "series": parsed.series = try json.text()
             case "ttl": parsed.ttl = try json.text()
             case "if_match": parsed.ifMatch = try json.text()

@@ -93,13 +93,17 @@ extension RightsResource {
             required: [
                 "server": .text("SITE/NAME, or the start of a node ID."),
                 "rights": .count("How much it may subtract."),
-            ], optional: ["reachable": .flag("Absent if this server does not observe it.")])
+            ],
+            optional: [
+                "reachable": .flag("Absent if this server does not observe it."),
+                "set_aside": .flag("Present if only the centre may use these rights."),
+            ])
         return .named(
             "CounterRights",
             .object(
                 required: [
                     "value": ["type": "integer", "description": "The counter's value."],
-                    "holders": .list(holder, "The richest first."),
+                    "holders": .list(holder, "The richest first, and then what is set aside."),
                 ], optional: ["stale": ShardSchemas.stale]))
     }()
 }

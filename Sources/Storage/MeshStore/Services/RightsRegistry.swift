@@ -53,8 +53,11 @@ package struct RightsRegistry: Sendable {
     ///   - groupByHolder: groups servers by short ID. With `[a: x, b: x]`, `counts[x]` is the
     ///     number of counters to which `a` or `b` has rights.
     ///   - limit: the search ends after about this many counters.
+    ///   - floorlessMax: until this many are examined, a page of counters is left out if its
+    ///     decrements have no floor, and so need no rights.
     package func countCounters(
-        groupedBy groupByHolder: [UInt64: UInt64], examining limit: Int
+        groupedBy groupByHolder: [UInt64: UInt64], examining limit: Int,
+        skippingFloorless floorlessMax: Int = 0
     ) throws -> (counts: [UInt64: Int], isComplete: Bool) {
         if groupByHolder.isEmpty { return ([:], true) }
         var counts: [UInt64: Int] = [:]
@@ -66,6 +69,7 @@ package struct RightsRegistry: Sendable {
                 guard examined < limit else { return (counts, false) }
                 page = try store.states(scope, after: page.last?.key, limit: Self.pageSize)
                 examined += page.count
+                if examined < floorlessMax, FloorBreach.areUsedWithoutFloor(page) { continue }
                 for counter in page {
                     let holders = CounterRights(counter.cells, succession: succession).holders
                     for group in Set(holders.compactMap { groupByHolder[$0.shortID] }) {
