@@ -67,3 +67,45 @@ package struct TLSRenewalView: Codable, Sendable {
         (self.certificate, self.renewal) = (certificate, renewal)
     }
 }
+
+package struct PublicCertificateRequest: Codable, Sendable {
+    /// The certificate and then its issuers, in DER.
+    package let chain: Data
+    /// The private key in PEM.
+    package let key: Data
+    /// Whether it may take over a name from the mesh's own certificates.
+    package let force: Bool?
+
+    package init(chain: Data, key: Data, force: Bool) {
+        self.chain = chain
+        self.key = key
+        self.force = force
+    }
+}
+
+/// A site's public certificate, and how far its last change has come.
+package struct PublicCertificateView: Codable, Sendable {
+    package struct Server: Codable, Sendable {
+        package let node: String
+        /// `installed`, `removed`, `waiting`, `failed` or `unknown`.
+        package let state: String
+        package let reason: String?
+
+        package init(node: String, state: String, reason: String?) {
+            self.node = node
+            self.state = state
+            self.reason = reason
+        }
+    }
+
+    package var v: Int = meshAPIVersion
+    /// The certificate and then its issuers, in DER; nil if the site has none.
+    package let chain: Data?
+    /// The site's members; empty if it has never had a public certificate.
+    package let servers: [Server]
+
+    package init(chain: Data?, servers: [Server]) {
+        self.chain = chain
+        self.servers = servers
+    }
+}

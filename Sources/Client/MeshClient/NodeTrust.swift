@@ -84,6 +84,20 @@ extension NodeClient {
         _ = try await connection.perform(call)
     }
 
+    package func publicCertificate(site: String) async throws -> PublicCertificateView {
+        try await get("/v1/public-certificate?site=\(Path.escape(site))")
+    }
+
+    /// Sends a public certificate to a site, or with nil removes it. Needs the admin socket.
+    package func setPublicCertificate(_ request: PublicCertificateRequest?, site: String)
+        async throws
+    {
+        let path: String = "/v1/public-certificate?site=\(Path.escape(site))"
+        var call = APICall(method: "DELETE", path: path)
+        if let request { call = APICall("PUT", path, json: Array(try MeshJSON.encode(request))) }
+        _ = try await connection.perform(call)
+    }
+
     /// The node's current root document.
     public func root() async throws -> RootView { try await get("/v1/root") }
 

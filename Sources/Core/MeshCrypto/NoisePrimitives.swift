@@ -25,6 +25,23 @@ package struct AgreementKey: Sendable {
         })
         return status == 0 ? shared : nil
     }
+
+    /// Encrypts into a sealed box, which only the recipient opens; nil if its key is of low order.
+    package static func seal(_ bytes: [UInt8], to recipient: Bytes32) -> [UInt8]? {
+        var box = [UInt8](repeating: 0, count: bytes.count + crypto_box_sealbytes())
+        let status: Int32 = crypto_box_seal(&box, bytes, UInt64(bytes.count), recipient.array)
+        return status == 0 ? box : nil
+    }
+
+    /// Returns nil if the box is empty, corrupt or for another key.
+    package func open(sealed box: [UInt8]) -> [UInt8]? {
+        guard box.count > crypto_box_sealbytes() else { return nil }
+        var bytes = [UInt8](repeating: 0, count: box.count - crypto_box_sealbytes())
+        let status: Int32 = locked.withBytes {
+            crypto_box_seal_open(&bytes, box, UInt64(box.count), publicKey.array, $0)
+        }
+        return status == 0 ? bytes : nil
+    }
 }
 
 /// ChaCha20-Poly1305 (RFC 8439) with Noise's nonce: four zero bytes, then a little-endian counter.

@@ -10,6 +10,10 @@ package struct ClientFacts: Sendable {
     /// Whether the site has a valid token with which an application can write.
     package var canTokensWrite: Bool = true
     package var failingURL: (url: String, cause: String)?
+    /// The public certificate that the server presents.
+    package var publicCertificate: (lifetime: Duration, remaining: Duration)?
+    /// Why the server does not present the one that the centre has sent.
+    package var publicCertificateFault: String?
     /// How long an fsync takes, while the disk is slow.
     package var slowDiskSync: Duration?
     /// When the server was started since its last orderly stop, in seconds since 1970.
@@ -46,8 +50,26 @@ package struct ClientFacts: Sendable {
         let declared: HealthIssue? = unappliedSettings.map {
             HealthIssue(.settingsNotApplied, server, with: [.reason: .text($0)])
         }
+        let warnings: [HealthIssue?] = [
+            settings, declared, tokenExpiryIssue(at: server, now: now),
+            publicCertificateIssue(of: server),
+        ]
         return [crashLoopIssue(of: server, at: now), url].compactMap { $0 } + traffic
-            + [settings, declared, tokenExpiryIssue(at: server, now: now)].compactMap { $0 }
+            + warnings.compactMap { $0 }
+    }
+
+    /// ACME clients renew when a third of the lifetime is left, so the warning starts at a quarter.
+    private func publicCertificateIssue(of server: String) -> HealthIssue? {
+        let hasExpired: Bool = publicCertificate.map { $0.remaining < .zero } ?? false
+        let expiry: String? = hasExpired ? "it has expired" : nil
+        if let reason = publicCertificateFault ?? expiry {
+            return HealthIssue(.publicCertificateUnusable, server, with: [.reason: .text(reason)])
+        }
+        guard let (lifetime, remaining) = publicCertificate,
+            remaining < min(Self.expiryWarning, lifetime / 4)
+        else { return nil }
+        return HealthIssue(
+            .publicCertificateExpiring, server, with: [.seconds: .seconds(remaining)])
     }
 
     /// A crash loop has ended once the server has run for as long as its last two runs together.

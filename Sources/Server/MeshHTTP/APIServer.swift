@@ -44,7 +44,8 @@ public struct APIConfiguration: Sendable {
     let certificateNames: CertificateNames = CertificateNames()
 
     /// The names that requests may use, which can include a certificate's wildcards.
-    var acceptedHosts: [String] { hosts + certificateNames.all }
+    var acceptedHosts: [String] { hosts + certificateNames.all + publicNames.hosts }
+    var publicNames: PublicNames { certificateNames.publicNames }
 
     /// Whether published content is served without a token.
     public var contentOpen = false
@@ -182,7 +183,16 @@ public struct APIServer: Sendable {
         let tls: PresentedCertificate? = renewable?.presented
         let watcher = CertificateWatcher(
             directory: node.tlsDirectory, monitor: node.fleet.monitor, logger: logger)
+        let loading = Task(executorPreference: node.disk.readers) {
+            PublicCertificateWatcher(
+                node: node, tls: renewable?.tls, names: configuration.certificateNames,
+                logger: logger)
+        }
+        let publicWatcher: PublicCertificateWatcher = await loading.value
         try await withThrowingTaskGroup(of: Void.self) { tasks in
+            tasks.addTask(executorPreference: node.disk.readers) {
+                await publicWatcher.run(on: node.clock)
+            }
             tasks.addTask { try await serveSocket(ready: ready) }
             let endpoints = AppEndpoints(
                 siteDirectory: node.siteDirectory, advertiser: node.makeAdvertiser(),

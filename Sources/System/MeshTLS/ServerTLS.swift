@@ -52,6 +52,23 @@ package final class ServerTLS: Sendable {
             var leaf: NIOSSLContext?
         }
 
+        /// A second certificate, which all contexts offer to clients that ask for its names (SNI).
+        private final class NamedCertificate: Sendable {
+            struct Entry: Sendable {
+                let covers: @Sendable (String) -> Bool
+                let changes: NIOSSLContextConfigurationOverride
+            }
+
+            let entry: Mutex<Entry?> = Mutex(nil)
+
+            func changes(for host: String?) -> NIOSSLContextConfigurationOverride {
+                let current: Entry? = entry.withLock { $0 }
+                guard let host, let current, current.covers(host) else { return .noChanges }
+                return current.changes
+            }
+        }
+
+        private let named: NamedCertificate
         private let certificate: String
         private let key: String
         private let state: Mutex<State>
@@ -67,7 +84,9 @@ package final class ServerTLS: Sendable {
     ) throws(TLSError) {
         #if TLS
             (self.certificate, self.key, self.onReloadError) = (certificate, key, onReloadError)
-            state = Mutex(try Self.read(certificate, key))
+            let named = NamedCertificate()
+            self.named = named
+            state = Mutex(try Self.read(certificate, key, named: named))
         #else
             throw .notBuilt
         #endif
@@ -80,7 +99,7 @@ package final class ServerTLS: Sendable {
                 guard current != state.versions else { return }
                 state.versions = current
                 do throws(TLSError) {
-                    var new: State = try Self.read(certificate, key)
+                    var new: State = try Self.read(certificate, key, named: named)
                     // Rewriting the same certificate must not undo its renewal.
                     if new.certificates.installed == state.certificates.installed,
                         let renewed = state.certificates.renewed
@@ -143,6 +162,37 @@ package final class ServerTLS: Sendable {
         #endif
     }
 
+    /// Presents another certificate to the clients that ask for a name which it `covers`.
+    ///
+    /// - Parameters:
+    ///   - chain: the certificate and then its issuers, in DER.
+    ///   - key: the private key in PEM.
+    package func present(
+        chain: [[UInt8]], key: [UInt8], covers: @escaping @Sendable (String) -> Bool
+    ) throws {
+        #if TLS
+            var configuration: TLSConfiguration = state.withLock { $0.configuration }
+            configuration.certificateChain = try chain.map {
+                .certificate(try NIOSSLCertificate(bytes: $0, format: .der))
+            }
+            configuration.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: key, format: .pem))
+            // A context rejects now what would otherwise fail in each handshake.
+            _ = try NIOSSLContext(configuration: configuration)
+            var changes = NIOSSLContextConfigurationOverride()
+            changes.certificateChain = configuration.certificateChain
+            changes.privateKey = configuration.privateKey
+            let entry = NamedCertificate.Entry(covers: covers, changes: changes)
+            named.entry.withLock { $0 = entry }
+        #endif
+    }
+
+    /// Ends the effect of `present(chain:key:covers:)`.
+    package func removeNamed() {
+        #if TLS
+            named.entry.withLock { $0 = nil }
+        #endif
+    }
+
     /// Creates the channel handler that encrypts a new connection.
     package func handler() throws(TLSError) -> any ChannelHandler {
         #if TLS
@@ -164,7 +214,9 @@ package final class ServerTLS: Sendable {
 
 #if TLS
     extension ServerTLS {
-        private static func read(_ certificate: String, _ key: String) throws(TLSError) -> State {
+        private static func read(_ certificate: String, _ key: String, named: NamedCertificate)
+            throws(TLSError) -> State
+        {
             // Take the versions first, so that the next connection notices a concurrent change.
             let versions = fileVersions(certificate, key)
             let chain: [NIOSSLCertificate]
@@ -185,6 +237,9 @@ package final class ServerTLS: Sendable {
             // The server verifies no client, so it need not load the trust store for each context.
             configuration.trustRoots = .certificates([])
             configuration.applicationProtocols = ["http/1.1"]
+            configuration.sslContextCallback = { hello, promise in
+                promise.succeed(named.changes(for: hello.serverHostname))
+            }
             // All output is sent before a close, so the peer's close_notify is hardly needed.
             configuration.shutdownTimeout = .milliseconds(200)
             do {

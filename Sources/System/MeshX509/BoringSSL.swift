@@ -64,6 +64,22 @@
             return isSigned == true
         }
 
+        /// Compares the names and key identifiers, and verifies no signature.
+        static func isIssuer(_ issuer: [UInt8], of der: [UInt8]) -> Bool {
+            let result: CInt? = try? withCertificate(der) { x509, _ in
+                try withCertificate(issuer) { authority, _ in X509_check_issued(authority, x509) }
+            }
+            return result == X509_V_OK
+        }
+
+        static func isKey(_ pem: [UInt8], of der: [UInt8]) throws -> Bool {
+            let key: OpaquePointer = try read("private key that is unencrypted", from: pem) {
+                PEM_read_bio_PrivateKey($0, nil, nil, nil)
+            }
+            defer { EVP_PKEY_free(key) }
+            return try withCertificate(der) { x509, _ in X509_check_private_key(x509, key) == 1 }
+        }
+
         static func sign(
             _ der: [UInt8], serial: UInt64, validity: ClosedRange<Int64>, key pem: [UInt8]
         ) throws -> [UInt8] {
@@ -166,6 +182,10 @@
         static func covers(_ host: String, der: [UInt8]) -> Bool { false }
 
         static func verify(_ der: [UInt8], issuer: [UInt8]) -> Bool { false }
+
+        static func isIssuer(_ issuer: [UInt8], of der: [UInt8]) -> Bool { false }
+
+        static func isKey(_ pem: [UInt8], of der: [UInt8]) throws -> Bool { throw missing }
 
         static func sign(
             _ der: [UInt8], serial: UInt64, validity: ClosedRange<Int64>, key pem: [UInt8]

@@ -15,8 +15,7 @@ struct SiteCommand: AsyncParsableCommand {
         commandName: "site", abstract: "Issue and renew TLS certificates, or close a site.",
         subcommands: [
             CertificateCommand.self, RenewCertificates.self, ExportAuthority.self,
-            ReissueAuthority.self, Close.self,
-            Rename.self,
+            ReissueAuthority.self, PublicCertificate.self, Close.self, Rename.self,
         ])
 
     struct CertificateCommand: AsyncParsableCommand {

@@ -90,6 +90,23 @@ package final class ClientMonitor: Sendable {
         urlChecks.wrappingAdd(1, ordering: .sequentiallyConsistent)
     }
 
+    /// - Parameter validity: that of the presented certificate, in seconds since 1970.
+    package func record(
+        publicCertificate validity: (start: Int64, end: Int64)?, fault: PublicCertificateFault?
+    ) {
+        let now = Int64(store.nowMs / 1000)
+        let times: (lifetime: Duration, remaining: Duration)? = validity.map {
+            (
+                lifetime: Duration.seconds($0.end - $0.start),
+                remaining: Duration.seconds($0.end - now)
+            )
+        }
+        state.withLock { facts in
+            facts.publicCertificate = times
+            facts.publicCertificateFault = fault?.reason
+        }
+    }
+
     /// A URL counts as failing only after two checks.
     var hasCheckedURLs: Bool { urlChecks.load(ordering: .sequentiallyConsistent) >= 2 }
 

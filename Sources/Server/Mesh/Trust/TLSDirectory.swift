@@ -23,6 +23,14 @@ package struct TLSDirectory: Sendable {
         return TLSRecords(writer: writer, site: site ?? store.site)
     }
 
+    package var ownPublicCertificates: PublicCertificates {
+        PublicCertificates(sources: sources, records: own)
+    }
+
+    package func publicCertificates(of site: String?) throws -> PublicCertificates {
+        PublicCertificates(sources: sources, records: try records(of: site))
+    }
+
     /// One page of the certificates that current members have published. Reads the database, but
     /// not the renewals that were issued for those certificates.
     package func page(after: String?, limit: Int) async throws -> TLSCertificatesView {

@@ -55,11 +55,11 @@ package struct TLSRecords: Sendable {
         try RecordKey("tls/renewal/\(Hex.encode(fingerprint))")
     }
 
-    private func versions(of key: RecordKey) throws -> [StoredVersion] {
+    func versions(of key: RecordKey) throws -> [StoredVersion] {
         try writer.reader.get(key, in: scope)?.versions.filter { !$0.record.body.isEmpty } ?? []
     }
 
-    private func write(_ body: [UInt8]?, to key: RecordKey) async throws {
+    func write(_ body: [UInt8]?, to key: RecordKey) async throws {
         let write: Write =
             body.map { Write(.put, key, contentType: Self.contentType, body: $0) }
             ?? Write(.delete, key)

@@ -27,12 +27,14 @@ struct ServerResource: Sendable {
         return Response(status: .ok, headers: headers, body: .bytes(Self.clientScript))
     }
 
-    func list(_ call: Call) async throws -> Response {
+    func list(_ call: Call, names: PublicNames) async throws -> Response {
         var view: ServersView = try await siteDirectory.servers()
-        for (index, server) in view.servers.enumerated() where server.here {
-            view.servers[index].urls = server.urls.map {
-                SiteOrigins.url($0, seenFrom: call.request.authority)
-            }
+        let authority: String = call.request.authority
+        for (index, server) in view.servers.enumerated() {
+            let urls: [String] = names.urls(
+                server.urls, of: server.server, seenFrom: Gatekeeper.host(of: authority))
+            view.servers[index].urls =
+                server.here ? urls.map { SiteOrigins.url($0, seenFrom: authority) } : urls
         }
         return try .json(view)
     }
@@ -83,7 +85,7 @@ extension ServerResource {
             summary: "List the servers of the site and their API addresses.",
             permission: .anybody, placement: .local,
             responses: [.ok(AppSchemas.servers)],
-            handler: .task { try await $0.servers.list($1) }),
+            handler: .task { try await $0.servers.list($1, names: $0.configuration.publicNames) }),
         Route(
             .GET, "/client.js",
             summary:

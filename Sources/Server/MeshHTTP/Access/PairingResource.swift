@@ -64,8 +64,11 @@ struct PairingResource: Sendable {
         _ request: PairingRequest, codeHash: [UInt8], by access: Access, page: String?
     ) throws -> PairingOffer {
         let own = OwnAddresses(configuration: configuration, virtualIP: sharedAddress)
+        // Public names come first, because a phone opens them without a warning.
+        let named: [String] = own.reachableHosts.isEmpty ? [] : configuration.publicNames.ownHosts
         let addresses = PairingAddresses(
-            advertised: own.advertisedURLs, names: configuration.acceptedHosts)
+            advertised: named.map { own.url(of: $0) } + own.advertisedURLs,
+            names: configuration.acceptedHosts)
         return try service.offer(
             request, codeHash: codeHash, by: access, isPersistent: !configuration.sharesOrigin
         ) { try addresses.origins(wanted: request.url, page: page) }

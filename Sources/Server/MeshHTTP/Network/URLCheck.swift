@@ -103,7 +103,9 @@ struct URLCheck: Sendable {
         // A proxy on this host may have the same port on another address.
         if isLocalIP, !["0.0.0.0", "::", ip].contains(listen.bareHost) { return nil }
         if isSecure != (tls != nil) { return "scheme" }
-        if isSecure, !certificateCovers(host) { return "certificate" }
+        if isSecure, !certificateCovers(host), !configuration.publicNames.covers(host) {
+            return "certificate"
+        }
         do { try Gatekeeper.check("\(address)", isAmong: configuration.acceptedHosts) } catch {
             return "host_refused"
         }

@@ -113,10 +113,17 @@ final class PresentedCertificate: Sendable {
     }
 }
 
-/// The DNS names in the presented certificate, which all copies of a configuration share.
+/// The DNS names in the presented certificates, which all copies of a configuration share.
 final class CertificateNames: Sendable {
     private let names: Mutex<[String]> = Mutex([])
+    private let publicState: Mutex<PublicNames> = Mutex(PublicNames())
 
+    var publicNames: PublicNames {
+        get { publicState.withLock { $0 } }
+        set { publicState.withLock { $0 = newValue } }
+    }
+
+    /// The names in the mesh's own certificate.
     var all: [String] {
         get { names.withLock { $0 } }
         set { names.withLock { $0 = newValue } }

@@ -59,7 +59,9 @@ struct TLSResource: Sendable {
 }
 
 extension TLSResource {
-    static let routes: [Route] = [
+    static let routes: [Route] = renewalRoutes + PublicCertificateResource.routes
+
+    private static let renewalRoutes: [Route] = [
         Route(
             .GET, "/v1/tls-certificates",
             summary: "List the servers' TLS certificates and their renewals, by site.",
