@@ -12,6 +12,9 @@ public struct DelegationRequest: Codable, Sendable, Equatable {
     public var maxBytes: Int?
     /// The most requests per second at each server.
     public var rate: Int?
+    /// The secret of an earlier token of the same parent, whose name the new token keeps. It may
+    /// have expired up to seven days ago.
+    public var previous: String?
 
     /// Creates a request.
     public init(

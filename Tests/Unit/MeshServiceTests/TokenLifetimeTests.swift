@@ -20,6 +20,12 @@ extension TestNode {
     fileprivate func delegate(from parent: String, ttl: String) throws -> String {
         try tokens.delegate(DelegationRequest(ttl: ttl), by: access(parent)).secret
     }
+
+    fileprivate func redeem(_ invitation: String, previous: String?) throws -> DelegatedToken {
+        var request = DelegationRequest(ttl: "1h")
+        request.previous = previous
+        return try tokens.delegate(request, by: access(invitation))
+    }
 }
 
 @Suite struct `The lifetime of a token` {
@@ -75,6 +81,43 @@ extension TestNode {
             #expect(try server.accepts(timely))
             #expect(try !server.accepts(early))
             #expect(try server.tokens.refusal(of: early).reason?.contains("clocks") == true)
+        }
+    }
+}
+
+@Suite struct `The name of a guest` {
+    @Test func `is kept for seven days after its token has expired`() async throws {
+        try await TestNode.run { server in
+            let door = try await server.createToken("door", "_delegate:w", "orders:a:{name}/")
+            let first = try server.redeem(door, previous: nil)
+            try await server.advance(by: .days(7) + .hours(1) - .milliseconds(1))
+            let second = try server.redeem(door, previous: first.secret)
+            #expect(second.name == first.name)
+            #expect(try server.accepts(second.secret))
+
+            try await server.advance(by: .milliseconds(1))
+            let error = #expect(throws: MeshError.self) {
+                try server.redeem(door, previous: first.secret)
+            }
+            #expect(error?.code == .forbidden)
+            #expect(try server.redeem(door, previous: second.secret).name == first.name)
+        }
+    }
+
+    @Test func `outlasts a change of the invitation's grants, but not its revocation`() async throws
+    {
+        try await TestNode.run { server in
+            let door = try await server.createToken("door", "_delegate:w", "orders:w:{name}/")
+            let first = try server.redeem(door, previous: nil)
+            var narrower = TokenChange(expiresMs: server.time(in: .days(30)))
+            narrower.allow = ["_delegate:w", "orders:r:{name}/"]
+            try await server.tokens.amend(named: "door", narrower, of: nil)
+            let second = try server.redeem(door, previous: first.secret)
+            #expect(second.allow == ["orders:r:\(first.name)/"])
+
+            try await server.tokens.revoke(named: "door", of: nil)
+            let next = try await server.createToken("door", "_delegate:w", "orders:w:{name}/")
+            #expect(throws: MeshError.self) { try server.redeem(next, previous: second.secret) }
         }
     }
 }

@@ -27,6 +27,8 @@ package struct Delegation: Hashable, Sendable {
     package static let namespace: String = "_delegate"
     package static let standardSeconds: Int = 4 * 3600
     package static let secondsMax: Int = 24 * 3600
+    /// For this long after its expiry, a token can pass its name on to a new one.
+    package static let renewalDays: Int = 7
     /// How far the issuer's clock may be ahead. Without this limit, a token would last for years
     /// if a clock that was years ahead is corrected.
     private static let skewMilliseconds: UInt64 = 300_000
@@ -61,6 +63,11 @@ package struct Delegation: Hashable, Sendable {
 
     func hasBegun(at milliseconds: UInt64) -> Bool {
         milliseconds >= period.lowerBound - min(period.lowerBound, Self.skewMilliseconds)
+    }
+
+    package func isRenewable(at milliseconds: UInt64) -> Bool {
+        let overdue: UInt64 = milliseconds - min(milliseconds, period.upperBound)
+        return hasBegun(at: milliseconds) && overdue < UInt64(Self.renewalDays) * 86_400_000
     }
 
     /// Whether `token` is the parent, and may give all that these terms contain.

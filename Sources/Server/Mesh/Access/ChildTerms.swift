@@ -35,7 +35,7 @@ enum ChildTerms {
 extension Delegation {
     /// - Parameter now: milliseconds since 1970.
     init(
-        _ request: DelegationRequest, by parent: AppToken, site: String, randomName: String,
+        _ request: DelegationRequest, by parent: AppToken, site: String, defaultName: String,
         now: UInt64
     ) throws {
         guard parent.isValid(at: now) else {
@@ -44,7 +44,10 @@ extension Delegation {
         guard request.name == nil || !parent.isInvitation else {
             throw MeshError(.forbidden, "an invitation cannot choose a name; omit it")
         }
-        let name: String = try ChildTerms.name(request.name ?? randomName)
+        guard request.name == nil || request.previous == nil else {
+            throw MeshError(.badToken, "'previous' supplies the name; omit one of the two")
+        }
+        let name: String = try ChildTerms.name(request.name ?? defaultName)
         let allow: [String] = request.allow ?? parent.grants.filter(Self.mayHold).map(\.text)
         let grants: [AppGrant] = try allow.map { try Self.grant($0, for: name) }
         try ChildTerms.require(grants, for: name, from: parent)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshAPI
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
@@ -75,6 +76,27 @@ struct SiteTokens {
             delegation.isSigned(in: store.identity.root.meshID)
         else { return nil }
         return AppToken(delegation, parent: parent)
+    }
+
+    /// The name of a token that `parent` has issued, which may have expired. Its grants do not
+    /// matter, because the new token gets the parent's current ones.
+    func name(ofPrevious secret: String, of parent: AppToken) throws -> String {
+        func refusal(_ reason: String) -> MeshError {
+            MeshError(.forbidden, "the previous token \(reason); omit it to get a new name")
+        }
+        guard let delegation = SignedDelegation(secret: secret),
+            delegation.isSigned(in: store.identity.root.meshID)
+        else { throw refusal("is not a delegated token of this mesh") }
+        guard delegation.terms.parent == parent.hash else {
+            throw refusal("came from another invitation or parent")
+        }
+        guard try self.parent(of: delegation) != nil else {
+            throw refusal("came from a server that is revoked, or is not of this site")
+        }
+        guard delegation.terms.isRenewable(at: store.nowMs) else {
+            throw refusal("expired over \(Delegation.renewalDays) days ago, or is not valid yet")
+        }
+        return delegation.terms.name
     }
 
     /// Returns nil unless the parent is valid here, and the issuer could store a token here now.

@@ -147,15 +147,18 @@ package struct TokenRegistry: Sendable {
         MeshError(.notFound, "no token is named '\(name)' (run: meshctl token list)")
     }
 
-    /// Issues a token that is at most as strong as the client's own. Does no I/O.
+    /// Issues a token that is at most as strong as the client's own.
     package func delegate(_ request: DelegationRequest, by access: Access) throws -> DelegatedToken
     {
         guard let parent = access.appToken, parent.mayDelegate else {
             throw MeshError.denied("delegating", needs: "\(Delegation.namespace):w")
         }
+        let keptName: String? = try request.previous.map {
+            try SiteTokens(store: store).name(ofPrevious: $0, of: parent)
+        }
         let terms = try Delegation(
             request, by: parent, site: store.defaultSite,
-            randomName: Base32.encode(Sodium.random(10)), now: store.nowMs)
+            defaultName: keptName ?? Base32.encode(Sodium.random(10)), now: store.nowMs)
         guard
             let signed = SignedDelegation(
                 terms, key: store.identity.nodeKey, mesh: store.identity.root.meshID)

@@ -9,6 +9,7 @@ enum DelegationSchemas {
             "ttl": .text("The lifetime, up to `24h`. Default: `4h`."),
             "max_bytes": .count("The largest record, batch or file. Default: 16,384."),
             "rate": .count("The most requests per second at each server. Default: 50."),
+            "previous": .text("An earlier token of the same parent, whose name the new one keeps."),
         ], required: [], isClosed: true)
 
     static let token: Schema = .named(

@@ -38,7 +38,8 @@ struct TokenResource: Sendable {
             try call.request.body.isEmpty
             ? DelegationRequest()
             : call.request.json(
-                DelegationRequest.self, members: ["name", "allow", "ttl", "max_bytes", "rate"])
+                DelegationRequest.self,
+                members: ["name", "allow", "ttl", "max_bytes", "rate", "previous"])
         return try .json(try tokens.delegate(wanted, by: call.access), status: .created)
     }
 
