@@ -242,10 +242,13 @@ final class APIHandler: RequestHandler {
                 isUrgent: match.route.isUrgent
             ) { [self] request in
                 let call = Call(request: request, pathValues: match.pathValues, access: access)
-                let answer =
+                let metered: MeteredRequest? = try limits.rate.meter(
+                    call, limit: limit, isLegacy: configuration.isLegacy)
+                let result: HandlerResult =
                     try ShardRequestRouter(resources: resources).dispatch(call, to: match.route)
                     ?? runInline(call, on: match.route)
                     ?? .blocking { try match.route.handler.run(self.resources, call) }
+                let answer: HandlerResult = try metered?.running(result) ?? result
                 let audited =
                     Audit(call, to: match.route, in: activity)?.observing(answer) ?? answer
                 return try DiskGate(disk: disk).guarding(audited, to: match.route)

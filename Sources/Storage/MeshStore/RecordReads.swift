@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshBasics
 package import MeshCore
 package import MeshReplication
 package import MeshRules
@@ -115,8 +116,10 @@ extension StoreReader {
     package func read<T>(_ body: (any RecordSnapshot) throws -> T) throws -> T {
         try CacheOnly.willBlock()
         assert(observers.mayWait(), "an event loop must not read the database")
-        let (result, corruptItems) = try records.read { snapshot in
-            (try body(snapshot), snapshot.corruptItems)
+        let (result, corruptItems): (T, Set<CorruptItem>) = try records.read { snapshot in
+            // The snapshot itself counts as four records, so that empty reads are not free.
+            defer { ReadMeter.count(records: 4 + snapshot.recordsRead) }
+            return (try body(snapshot), snapshot.corruptItems)
         }
         quarantine(corruptItems)
         return result

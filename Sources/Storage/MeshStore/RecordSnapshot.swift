@@ -108,6 +108,17 @@ package protocol RecordSnapshot: RecordIndex {
     /// `StoreLimits.pageBytes` of values, so only an empty one marks the end.
     func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry]
 
+    /// The entries that still have these ascending positions. The page may end early, as above.
+    func feed(at positions: [FeedPosition]) throws -> [FeedEntry]
+
+    /// The positions of the feed's entries for a range of keys, in any order. It reads no value.
+    func feedPositions(
+        in scope: Scope, from low: [UInt8], before high: [UInt8], limit: Int
+    ) throws -> [FeedPosition]
+
+    /// Every scope that may have entries in the feed, even if its logs are gone.
+    func feedScopes() throws -> [Scope]
+
     /// Validates a consumer's cursor. Each start, and some repairs, begin a new epoch of the feed.
     /// Returns nil if the epoch is unknown or ends earlier, or if the cursor's entry was lost.
     func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition?
@@ -187,6 +198,9 @@ package protocol RecordSnapshot: RecordIndex {
 
     /// The corruption that this snapshot's reads have found so far.
     var corruptItems: Set<CorruptItem> { get }
+
+    /// The records that this snapshot has read so far, each by its `ReadMeter.weight`.
+    var recordsRead: Int { get }
 }
 
 /// The scrubber's position among the stored commits.

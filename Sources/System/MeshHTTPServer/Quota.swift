@@ -11,20 +11,23 @@ package final class Quota: Sendable {
     }
 
     private let total: Int
+    private let share: Int
     private let onRefusal: @Sendable () -> Void
     private let state = Mutex(State())
 
-    package init(total: Int, onRefusal: @escaping @Sendable () -> Void) {
+    /// - Parameter share: the most for one client, if that is not half.
+    package init(total: Int, share: Int? = nil, onRefusal: @escaping @Sendable () -> Void) {
         self.total = total
+        self.share = share ?? total / 2
         self.onRefusal = onRefusal
     }
 
-    /// Returns false if the amount would exceed the total or the owner's half of it.
+    /// Returns false if the amount would exceed the total or the owner's share of it.
     func acquire(_ amount: Int, for owner: String) -> Bool {
         let isAcquired = state.withLock { state in
             let index = state.byOwner.index(forKey: owner)
             let own: Int = index.map { state.byOwner.values[$0] } ?? 0
-            guard amount <= total - state.used, amount <= total / 2 - own else { return false }
+            guard amount <= total - state.used, amount <= share - own else { return false }
             state.used += amount
             if let index {
                 state.byOwner.values[index] += amount

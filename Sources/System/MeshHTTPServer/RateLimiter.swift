@@ -25,23 +25,36 @@ package final class RateLimiter<Client: Hashable & Sendable>: Sendable {
 
     /// Counts a request, or returns false. A refused client may send again within a second.
     ///
-    /// - Parameters:
-    ///   - cost: how many requests this one counts as.
-    ///   - rate: the client's own rate, if it has one.
-    package func admits(
-        _ client: Client, cost: Int = 1, perSecond rate: Int? = nil, at now: NIODeadline = .now()
-    ) -> Bool {
-        let interval: TimeAmount = .nanoseconds(Int64(cost * (1_000_000_000 / (rate ?? perSecond))))
-        return state.withLock { state in
+    /// - Parameter rate: the client's own rate, if it has one.
+    package func admits(_ client: Client, perSecond rate: Int? = nil, at now: NIODeadline = .now())
+        -> Bool
+    {
+        let interval: TimeAmount = .nanoseconds(Int64(1_000_000_000 / (rate ?? perSecond)))
+        return add(interval, to: client, upTo: .seconds(1), at: now) <= .seconds(1)
+    }
+
+    /// Counts work that cannot be refused, as `cost` requests.
+    ///
+    /// - Returns: the time until the client's allowance is full again.
+    package func charge(_ client: Client, cost: Int, at now: NIODeadline) -> TimeAmount {
+        let interval: TimeAmount = .nanoseconds(Int64(cost * (1_000_000_000 / perSecond)))
+        return add(interval, to: client, upTo: nil, at: now)
+    }
+
+    /// Returns the client's debt including `interval`, and stores it unless it exceeds `limit`.
+    private func add(
+        _ interval: TimeAmount, to client: Client, upTo limit: TimeAmount?, at now: NIODeadline
+    ) -> TimeAmount {
+        state.withLock { state in
             if state.fullAt.count >= capacity, now >= state.nextSweep {
                 state.fullAt = state.fullAt.filter { $0.value > now }
                 state.nextSweep = now + .seconds(1)
             }
             let key = state.fullAt.count < capacity || state.fullAt[client] != nil ? client : nil
-            let fullAt = max(state.fullAt[key] ?? now, now) + interval
-            guard fullAt <= now + .seconds(1) else { return false }
-            state.fullAt[key] = fullAt
-            return true
+            let fullAt: NIODeadline = max(state.fullAt[key] ?? now, now) + interval
+            let debt: TimeAmount = fullAt - now
+            if debt <= limit ?? debt { state.fullAt[key] = fullAt }
+            return debt
         }
     }
 }

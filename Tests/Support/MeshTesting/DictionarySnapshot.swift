@@ -12,6 +12,7 @@ final class DictionarySnapshot: RecordSnapshot {
     let state: DictionaryRecords.State
     private let root: RootDocument
     let corruptItems: Set<CorruptItem> = []
+    let recordsRead: Int = 0
     var mesh: MeshID { root.meshID }
     let inventories = InventoryCache()
     private(set) var keyReads: Int = 0
@@ -241,21 +242,18 @@ final class DictionarySnapshot: RecordSnapshot {
     }
 
     func feed(after position: FeedPosition, limit: Int) -> [FeedEntry] {
-        let inserted = rows { $2.superseded == nil && $2.position > position.column }.map {
-            FeedEntry.added(
-                $0.log.scope, storedVersion($0.log, $0.sequence, $0.row),
-                at: FeedPosition(column: $0.row.position))
-        }
-        let removed = state.notices.filter { $0.value > position.column }.map {
-            FeedEntry.removed($0.key, at: FeedPosition(column: $0.value))
-        }
-        var (page, bytes): ([FeedEntry], Int) = ([], 0)
-        for entry in (inserted + removed).sorted(by: { $0.position < $1.position }).prefix(limit)
-        where bytes < StoreLimits.pageBytes {
-            page.append(entry)
-            if case .added(_, let held, _) = entry { bytes += held.record.body.count }
-        }
-        return page
+        DictionaryFeed(snapshot: self).feed(after: position, limit: limit)
+    }
+
+    func feedPositions(in scope: Scope, from low: [UInt8], before high: [UInt8], limit: Int)
+        -> [FeedPosition]
+    {
+        DictionaryFeed(snapshot: self).feedPositions(
+            in: scope, from: low, before: high, limit: limit)
+    }
+
+    func feedScopes() -> [Scope] {
+        Set(state.logs.keys.map(\.scope)).union(state.notices.keys.map(\.scope)).sorted()
     }
 
     func resume(_ position: FeedPosition, of epoch: [UInt8]) -> FeedPosition? {

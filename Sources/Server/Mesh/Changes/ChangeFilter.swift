@@ -77,29 +77,35 @@ package struct ChangeFilter: Sendable {
         key.utf8.starts(with: prefix) && access.mayRead(scope.namespace, key.utf8)
     }
 
-    /// A client is not woken for the keys of a named namespace that it may not read.
+    /// The namespaces that were named, or else those of the token's grants, which may include `*`.
+    private var candidates: [String] {
+        guard namespaces.isEmpty, case .token(let token) = access else { return namespaces }
+        return Set(token.effectiveGrants.filter { !$0.isBuiltIn }.map(\.namespace)).sorted()
+    }
+
+    /// A client is not woken for keys that it may not read, unless it has a grant for `*`.
     var interest: ChangeInterest {
-        if namespaces.allSatisfy({ access.mayRead($0, prefix) }) {
-            return .records(namespaces: namespaces, sites: sites, prefix: prefix)
+        let names: [String] = candidates.contains("*") ? [] : candidates
+        if names.allSatisfy({ access.mayRead($0, prefix) }) {
+            return .records(namespaces: names, sites: sites, prefix: prefix)
         }
         return .anyOf(
-            namespaces.flatMap { name in
+            names.flatMap { name in
                 prefixes(of: name).map { .records(namespaces: [name], sites: sites, prefix: $0) }
             })
     }
 
     /// Explains that the client may read no key with the prefix; nil if it may read some.
     var grantWarning: String? {
-        guard case .token(let token) = access, !prefix.isEmpty else { return nil }
-        let granted: [String] = token.effectiveGrants.map(\.namespace).filter { !$0.hasPrefix("_") }
-        let names: [String] = namespaces.isEmpty ? granted : namespaces
-        guard names.allSatisfy({ prefixes(of: $0).isEmpty }) else { return nil }
+        guard case .token = access, !prefix.isEmpty else { return nil }
+        guard candidates.allSatisfy({ prefixes(of: $0).isEmpty }) else { return nil }
         return "the token allows no key with this prefix; use a prefix within its grants"
     }
 
     var storeFilter: FeedSubscription.Filter {
         FeedSubscription.Filter(
             scopes: { includes($0) }, keys: { includes($1, in: $0) },
+            prefixes: { prefixes(of: $0.namespace) },
             fingerprint: { fingerprint(of: $0.namespace) })
     }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import MeshAPI
+internal import MeshBasics
 internal import MeshStore
 
 /// One consumer's open change feed: it checks the token before each page, and waits for changes.
@@ -29,6 +30,7 @@ package struct FeedConnection: Sendable {
     package mutating func wait() async -> Bool {
         var wakeups = subscription?.wakeups.makeAsyncIterator()
         guard let subscription, await wakeups?.next() != nil else { return false }
+        await ReadMeter.current.get()?.pace()
         feed.skip(through: subscription.takeUnreadStart())
         return true
     }

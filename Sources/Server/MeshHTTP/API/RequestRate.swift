@@ -2,8 +2,10 @@
 
 internal import Mesh
 internal import MeshAPI
+internal import MeshBasics
 internal import MeshCore
 internal import MeshHTTPServer
+internal import MeshReplication
 internal import NIOCore
 
 /// Applies the rate limit `http.rate` to each pair of host and token (or absence of a token), so a
@@ -18,6 +20,7 @@ struct RequestRate: Sendable {
 
     private let limiter: RateLimiter<Client>?
     private let delegated: DelegatedRate = DelegatedRate()
+    private let guestStreams: Quota
     private let exemptsLoopback: Bool
     private let clock: any NodeClock
     private let onRefusal: @Sendable () -> Void
@@ -27,6 +30,8 @@ struct RequestRate: Sendable {
     init(setting: Int?, clock: any NodeClock, onRefusal: @escaping @Sendable () -> Void) {
         let perSecond = setting ?? Self.defaultPerSecond
         limiter = perSecond > 0 ? RateLimiter(perSecond: perSecond) : nil
+        guestStreams = Quota(
+            total: .max, share: MeteredRequest.streamsPerGuest, onRefusal: onRefusal)
         exemptsLoopback = setting == nil
         self.clock = clock
         self.onRefusal = onRefusal
@@ -42,14 +47,35 @@ struct RequestRate: Sendable {
         if case .token(let token) = access,
             let reason = delegated.refusal(of: request, by: token, at: now)
         {
-            onRefusal()
-            throw Problem(.rateLimited, "\(reason); try again")
+            throw refusal(reason)
         }
         guard let limiter, request.path != "/livez", request.path != "/readyz" else { return }
         if admits(request.peer, as: access) { return }
+        throw refusal("this client exceeded \(limiter.perSecond) requests per second (http.rate)")
+    }
+
+    /// Charges a guest for the records that a request writes, and returns the meter for those that
+    /// it reads. Returns nil for other clients.
+    func meter(_ call: Call, limit: BodyLimit, isLegacy: Bool) throws -> MeteredRequest? {
+        guard case .token(let token) = call.access, token.isGuest else { return nil }
+        let account: GuestAllowance.Account = delegated.account(of: token, in: call.request)
+        if call.request.isWrite {
+            let points = GuestAllowance.points(
+                toWrite: call.request, limit: limit, isLegacy: isLegacy)
+            if let reason = account.spend(points: points, at: now) { throw refusal(reason) }
+        }
+        let meter = ReadMeter(
+            charge: { account.charge(records: $0, at: self.now) },
+            pace: {
+                let delay: Duration = account.delay(at: self.now)
+                if delay > .zero { try? await self.clock.sleep(for: delay) }
+            })
+        let holder: String = DelegatedRate.holder(of: token, in: call.request) ?? ""
+        return MeteredRequest(meter: meter, slot: QuotaClaim(on: guestStreams, for: holder))
+    }
+
+    private func refusal(_ reason: String) -> Problem {
         onRefusal()
-        throw Problem(
-            .rateLimited,
-            "this client exceeded \(limiter.perSecond) requests per second (http.rate); try again")
+        return Problem(.rateLimited, "\(reason); try again")
     }
 }

@@ -40,45 +40,34 @@ extension Access {
     }
 }
 
-/// Applies the rate of each delegated token or invitation. An invitation yields any number of
-/// tokens, so guests also share an allowance of points for each host, and one for the server.
+/// Applies the rate of each delegated token or invitation, and charges guests for each request.
 struct DelegatedRate: Sendable {
-    private static let pointsPerWrite: Int = 10
-    private static let bytesPerPoint: Int = 256
-
     private let tokens: RateLimiter<String> = RateLimiter(
         perSecond: Delegation.Limits.standard.rate)
-    private let hosts: RateLimiter<String> = RateLimiter(perSecond: 200)
-    private let server: RateLimiter<String> = RateLimiter(perSecond: 1000)
+    private let guests: GuestAllowance = GuestAllowance()
 
-    /// Counts a request. The narrowest allowance comes first, so that a client that exceeds it
-    /// takes nothing from the others.
+    /// Counts a request.
     ///
     /// - Returns: the reason for a refusal, or nil.
     func refusal(of request: Request, by token: AppToken, at now: NIODeadline) -> String? {
         guard let limits = token.limits else { return nil }
-        let access: Access = .token(token)
-        let host: String? = request.peer.host
-        // All guests hold the same invitation, and one must not keep the others from using it.
-        let holder: String = token.isInvitation ? "\(access.owner) \(host ?? "")" : access.owner
-        let isExempt: Bool = token.isInvitation && request.path == TokenResource.delegationPath
-        guard isExempt || tokens.admits(holder, perSecond: limits.rate, at: now) else {
+        if let holder = Self.holder(of: token, in: request),
+            !tokens.admits(holder, perSecond: limits.rate, at: now)
+        {
             return "this token exceeded its \(limits.rate) requests per second"
         }
-        guard token.isGuest else { return nil }
-        let points: Int = Self.points(of: request, bodyBytesMax: limits.bodyBytes)
-        // Loopback has no allowance of its own, because a proxy there speaks for all guests.
-        if let host, !hosts.admits(host, cost: points, at: now) {
-            return "the guests at this address exceeded their rate"
-        }
-        return server.admits(access.account, cost: points, at: now)
-            ? nil : "the guests of this server exceeded their rate"
+        return token.isGuest ? account(of: token, in: request).spend(points: 1, at: now) : nil
     }
 
-    private static func points(of request: Request, bodyBytesMax: Int) -> Int {
-        guard request.isWrite else { return 1 }
-        let declared: Int = request.headers[.contentLength].flatMap { Int($0) } ?? 0
-        let bytes: Int = request.headers.has(.transferEncoding) ? bodyBytesMax : declared
-        return pointsPerWrite + min(max(bytes, 0), bodyBytesMax) / bytesPerPoint
+    func account(of guest: AppToken, in request: Request) -> GuestAllowance.Account {
+        guests.account(of: Self.holder(of: guest, in: request), at: request.peer.host)
+    }
+
+    /// All guests hold the same invitation, and one must not keep the others from using it.
+    static func holder(of token: AppToken, in request: Request) -> String? {
+        let owner: String = Access.token(token).owner
+        guard token.isInvitation else { return owner }
+        return request.path == TokenResource.delegationPath
+            ? nil : "\(owner) \(request.peer.host ?? "")"
     }
 }

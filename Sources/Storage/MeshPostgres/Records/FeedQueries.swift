@@ -13,11 +13,10 @@ internal import MeshStore
 struct FeedQueries {
     let session: Session
 
-    func page(
-        after position: FeedPosition, limit: Int
-    ) throws -> [(key: KeyName, entry: FeedEntry)] {
+    /// - Parameter condition: selects entries by `arrival`.
+    func page(where condition: SQL, limit: Int) throws -> [(key: KeyName, entry: FeedEntry)] {
         let records = RecordQueries(session: session)
-        let pageRange: SQL = "arrival > \(position.column) ORDER BY arrival LIMIT \(limit)"
+        let pageRange: SQL = "\(condition) ORDER BY arrival LIMIT \(limit)"
         let live: SQL = "store = \(session.store) AND share IS NULL AND \(pageRange)"
         // `octet_length` reads the size of a long value without fetching it.
         let lastThatFits: SQL = """

@@ -40,6 +40,7 @@ final class PostgresSnapshot: RecordSnapshot {
     /// Caches the lists of revoked nodes' commits that remain valid.
     var inventories: InventoryCache { session.trust.inventories }
     var corruptItems: Set<CorruptItem> { session.corruptItems }
+    var recordsRead: Int { session.recordsRead }
     private var store: SQL { session.store }
 
     /// Several stores share the tables. This selects our rows in one scope, or in all if nil.
@@ -259,7 +260,34 @@ final class PostgresSnapshot: RecordSnapshot {
     // MARK: Feed
 
     func feed(after position: FeedPosition, limit: Int) throws -> [FeedEntry] {
-        let page = try FeedQueries(session: session).page(after: position, limit: limit)
+        try feed(where: "arrival > \(position.column)", limit: limit)
+    }
+
+    func feed(at positions: [FeedPosition]) throws -> [FeedEntry] {
+        let columns: [UInt64] = positions.map(\.column)
+        return try feed(where: "arrival = ANY(\(each: columns))", limit: positions.count)
+    }
+
+    func feedPositions(
+        in scope: Scope, from low: [UInt8], before high: [UInt8], limit: Int
+    ) throws -> [FeedPosition] {
+        let range: SQL =
+            "\(within(scope)) AND key >= \(low) AND key < \(high) ORDER BY key LIMIT \(limit)"
+        return try session.rows(
+            """
+            (SELECT arrival FROM holdfast.record WHERE gone IS NULL AND \(range))
+            UNION ALL (SELECT arrival FROM holdfast.notice WHERE \(range)) LIMIT \(limit)
+            """
+        ).compactMap { $0.only.position }
+    }
+
+    func feedScopes() throws -> [Scope] {
+        try session.rows("SELECT scope FROM holdfast.tally WHERE store = \(store)")
+            .compactMap { Scope($0.only.text) }
+    }
+
+    private func feed(where condition: SQL, limit: Int) throws -> [FeedEntry] {
+        let page = try FeedQueries(session: session).page(where: condition, limit: limit)
         readAhead.expect(page.map(\.key))
         return page.map(\.entry)
     }

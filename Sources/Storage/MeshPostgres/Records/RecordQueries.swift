@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshBasics
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
@@ -215,6 +216,7 @@ struct RecordQueries {
         let dot = Dot(author: log.author, sequence: row["sequence"].unsigned)
         let id: Digest = row["id"].digest
         let bytes: [UInt8] = session.decrypted(row["bytes"].bytes)
+        session.recordsRead += ReadMeter.weight(ofBytes: bytes.count)
         guard Record.id(of: bytes, in: session.mesh) == id, let record = EncodedRecord(bytes),
             record.compareKey(to: row["key"].bytes) == 0,
             let merge = UInt8(exactly: row["merge"].int).flatMap(MergeKind.init)

@@ -13,6 +13,7 @@ final class Session {
     let mesh: MeshID
     private let cipher: StorageCipher?
     var corruptItems: Set<CorruptItem> = []
+    var recordsRead: Int = 0
     /// Log heads and record counts that are newer than their table rows; nil if the store is known
     /// to have none.
     var overlay: HotRowOverlay?

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshBasics
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
@@ -14,6 +15,7 @@ internal import MeshTrust
 /// (`sum`) covers the hash and the metadata. Comparing both shows which part is corrupt.
 final class RowVerifier {
     private(set) var corruptItems: Set<CorruptItem> = []
+    private(set) var recordsRead: Int = 0
     /// The first record that its commit lists, but that is neither found nor known to be lost.
     private(set) var firstMissingFromIndex: (log: LogKey, sequence: UInt64)?
     private let db: Database
@@ -59,6 +61,7 @@ final class RowVerifier {
     func verified(_ row: SQLRow) throws -> VerifiedRow? {
         let feedPosition = row["position"].sequence
         let bytes = cipher.decrypted(row["bytes"].bytes)
+        recordsRead += ReadMeter.weight(ofBytes: bytes.count)
         let computedHash = Record.id(of: bytes, in: mesh)
         let metadata = Self.metadata(row, id: row["id"].digest)
         let matchesChecksum = metadata.checksum == row["checksum"].bits

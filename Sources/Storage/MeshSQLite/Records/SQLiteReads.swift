@@ -39,6 +39,23 @@ extension SQLiteSnapshot {
         return page.entries
     }
 
+    func feedPositions(
+        in scope: Scope, from low: [UInt8], before high: [UInt8], limit: Int
+    ) throws -> [FeedPosition] {
+        guard let id = try caches.scopeID(db, scope) else { return [] }
+        return try db.rows(
+            """
+            SELECT arrival FROM record WHERE scope = ?1 AND gone IS NULL AND key >= ?2 AND key < ?3
+            UNION ALL SELECT arrival FROM notice WHERE scope = ?1 AND key >= ?2 AND key < ?3
+            LIMIT ?4
+            """, .int(id), .text(low), .text(high), .int(Int64(limit))
+        ) { FeedPosition(column: $0.only.sequence) }
+    }
+
+    func feedScopes() throws -> [Scope] {
+        try db.rows("SELECT name FROM scope") { Scope($0.only.text) }.compactMap { $0 }
+    }
+
     func metadata(_ name: String) throws -> [UInt8]? { try Meta.get(db, "mark/" + name) }
 
     func lastRemoval(through position: FeedPosition, limit: Int) throws -> FeedPosition? {

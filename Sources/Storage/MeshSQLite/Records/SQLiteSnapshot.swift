@@ -25,6 +25,7 @@ final class SQLiteSnapshot: RecordSnapshot {
     private(set) lazy var logHeads: LogHeadReader = LogHeadReader(
         db, caches: caches, verifier: verifier, mesh: mesh)
     var corruptItems: Set<CorruptItem> { verifier.corruptItems }
+    var recordsRead: Int { verifier.recordsRead }
 
     init(
         _ db: Database, caches: SQLiteCaches, trust: TrustDirectory, cipher: RowCipher,

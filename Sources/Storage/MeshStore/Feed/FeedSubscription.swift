@@ -8,15 +8,20 @@ package struct FeedSubscription: Sendable {
     package struct Filter: Sendable {
         let includesScope: @Sendable (Scope) -> Bool
         let includesKey: @Sendable (Scope, RecordKey) -> Bool
+        let prefixes: @Sendable (Scope) -> Set<[UInt8]>
         let fingerprint: @Sendable (Scope) -> UInt64
 
-        /// - Parameter fingerprint: Changes whenever `keys` selects other keys of a scope.
+        /// - Parameters:
+        ///   - prefixes: Every key that `keys` selects in a scope starts with one of these.
+        ///   - fingerprint: Changes whenever `keys` selects other keys of a scope.
         package init(
             scopes: @escaping @Sendable (Scope) -> Bool,
             keys: @escaping @Sendable (Scope, RecordKey) -> Bool = { _, _ in true },
+            prefixes: @escaping @Sendable (Scope) -> Set<[UInt8]> = { _ in [[]] },
             fingerprint: @escaping @Sendable (Scope) -> UInt64 = { _ in 0 }
         ) {
             (includesScope, includesKey, self.fingerprint) = (scopes, keys, fingerprint)
+            self.prefixes = prefixes
         }
     }
 

@@ -77,6 +77,7 @@ package struct PagedFeed: Sendable {
     private var skipsExisting: Bool = false
     private let pageSize: Int
     package private(set) var position: FeedPosition
+    private var shortcut: FeedShortcut = FeedShortcut()
     private var followers: [Scope: ScopeFollower] = [:]
     /// Scopes that the connection has not looked at yet, the next one last.
     private var scopesToPlan: [Scope] = []
@@ -174,7 +175,10 @@ package struct PagedFeed: Sendable {
     /// - Parameter now: The time on a monotonic clock.
     package mutating func nextPage(at now: Duration) throws -> Page {
         let previous: FeedPosition = position
+        let end: FeedPosition = store.lastPosition
         let intactPage = try store.read { snapshot in
+            // Progress has to pass over every record of a log, so only a cursor can skip ahead.
+            if isCursorOnly { try shortcut.lookUpIfDue(filter, in: snapshot, through: end) }
             var page = Page(itemsMax: pageSize)
             try fill(&page, from: snapshot, at: now)
             for log in page.advancedLogs {
@@ -298,7 +302,8 @@ package struct PagedFeed: Sendable {
     private mutating func stream(
         into page: inout Page, from snapshot: any RecordSnapshot, at now: Duration
     ) throws -> Bool {
-        let entries = try snapshot.feed(after: position, limit: Self.rowsPerRead)
+        let entries: [FeedEntry] = try shortcut.entries(
+            after: &position, limit: Self.rowsPerRead, from: snapshot)
         // A write of many fields has an entry for each, and all need the same versions.
         var loaded: [KeyName: [StoredVersion]] = [:]
         for entry in entries {
@@ -335,6 +340,7 @@ package struct PagedFeed: Sendable {
             }
             position = entry.position
         }
+        if isCursorOnly { shortcut.wasted += entries.count - page.changes.count }
         return !entries.isEmpty
     }
 
