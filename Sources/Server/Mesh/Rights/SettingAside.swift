@@ -67,7 +67,7 @@ extension Access {
         }
         guard case .site(let site) = scope.audience, site != store.site else {
             throw MeshError(
-                .badSite, "'holder' needs a namespace with records per site, and a shop as 'site'")
+                .forbidden, "'holder' needs a per-site namespace, and a shop as 'site'")
         }
     }
 }

@@ -126,7 +126,7 @@ struct BatchReader {
     /// The members for which null means absent.
     private static let nullable: Set = [
         "namespace", "content_type", "text", "base64", "if_match", "if_absent",
-        "floor", "holder", "rights", "ttl", "series",
+        "floor", "ttl", "series",
     ]
 
     private mutating func members() throws -> Members {
