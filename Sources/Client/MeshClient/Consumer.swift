@@ -53,7 +53,6 @@ struct Consumer: Sendable {
 
     private func send(_ request: EventRequest) async throws -> EventResponse {
         while true {
-            try Task.checkCancellation()
             do {
                 return try await site.askAboutLease(within: .seconds(4)) { client in
                     try await client.nextEvent(self.name, request)
@@ -61,6 +60,7 @@ struct Consumer: Sendable {
             } catch {
                 guard SiteClient.RetryAdvice(error) == .later else { throw error }
             }
+            try await Task.sleep(for: .milliseconds(100))
         }
     }
 
