@@ -13,6 +13,7 @@ import Synchronization
 import Testing
 
 private let carts = Scope("carts@site/s1")!
+private let sales: Scope = Scope("sales@site/s1")!
 
 private final class Clock: Sendable {
     let milliseconds = Atomic<UInt64>(1_700_000_000_000)
@@ -35,6 +36,7 @@ private struct Shop {
             "carts": NamespacePolicy(audience: .site, writers: .site, merge: .register),
             "cards": NamespacePolicy(audience: .site, writers: .site, merge: .fields),
             "stock": NamespacePolicy(audience: .site, writers: .site, merge: .counter),
+            "sales": NamespacePolicy(audience: .site, writers: .site, merge: .log),
         ])
         servers = try ["a", "b", "c"].map { [clock] name in
             try mesh.store(
@@ -53,6 +55,21 @@ private struct Shop {
             WriteRequest(
                 scope: scope, writes: [Write(effect, try RecordKey("t"))],
                 idempotency: idempotencyKey.map { ($0, Blake2b.hash(Array("\(effect)".utf8))) }))
+    }
+
+    /// Sends an attempt of one key-only request, which writes the record "t" of each scope.
+    @discardableResult
+    func attempt(_ writes: [(Scope, Write.Effect)], at server: Int) async throws -> [Receipt] {
+        clock.milliseconds.add(1, ordering: .relaxed)
+        let key = try RecordKey("t")
+        let parts: [WriteRequest.Part] = writes.map {
+            WriteRequest.Part(scope: $0.0, writes: [Write($0.1, key)])
+        }
+        let content: Digest = Blake2b.hash(Array("\(writes)".utf8))
+        var request = WriteRequest(
+            parts[0], Array(parts.dropFirst()), idempotency: ("event", content))
+        request.identifyByKeyAlone()
+        return try await servers[server].writer.write(request)
     }
 
     /// Subtracts 1 from the counter for each idempotency key.
@@ -398,5 +415,83 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         await #expect(throws: StoreError.refused(.idempotencyMismatch)) {
             try await shop.send(second, to: 1, idempotencyKey: "a", in: scope)
         }
+    }
+}
+
+/// A write of each merge kind, with values and an order that depend on `number`.
+private func sale(_ number: Int64) -> [(Scope, Write.Effect)] {
+    let writes: [(Scope, Write.Effect)] = [
+        (sales, put("\(number)")), (carts, put("\(number)")),
+        (cards, put("{\"n\":{\"a\":\(number)}}")), (stock, .increment(number)),
+    ]
+    return number.isMultiple(of: 2) ? Array(writes.reversed()) : writes
+}
+
+extension Shop {
+    fileprivate func healAndExpectSale(_ number: Int64) async throws {
+        try await healAndExpect(["\(number)"], in: sales)
+        try await healAndExpect(["\(number)"], in: carts)
+        try await healAndExpect(["{\"n\":{\"a\":\(number)}}"], in: cards)
+        try await healAndExpect(["{\"value\":\(number)}"], in: stock)
+    }
+}
+
+@Suite struct `A request that its key alone identifies` {
+    @Test(arguments: [0, 1])
+    func `is replayed with other values in another order`(server: Int) async throws {
+        let shop = try await Shop()
+        let first: [Receipt] = try await shop.attempt(sale(1), at: 1)
+        try await shop.sync(0, 1)
+        let second: [Receipt] = try await shop.attempt(sale(2), at: server)
+        #expect(first.map(\.isReplayed) == [false, false, false, false])
+        #expect(second.map(\.isReplayed) == [true, true, true, true])
+        #expect(Array(second.map(\.etag).reversed()) == first.map(\.etag))
+        try await shop.healAndExpectSale(1)
+    }
+
+    @Test(arguments: [0, 1])
+    func `is replayed with other keys, and writes none of them`(server: Int) async throws {
+        let shop = try await Shop()
+        try await shop.attempt([(sales, put("1"))], at: 1)
+        try await shop.sync(0, 1)
+        let other: [(Scope, Write.Effect)] = [(carts, put("2")), (stock, .increment(2))]
+        let receipts: [Receipt] = try await shop.attempt(other, at: server)
+        #expect(receipts.map(\.isReplayed) == [true, true])
+        #expect(try shop.servers[server].text(carts, "t") == nil)
+        #expect(try shop.servers[server].text(stock, "t") == nil)
+    }
+
+    @Test(arguments: [[0, 1], [1, 0], [2, 1, 0]])
+    func `shows the attempt of the lowest server after a split`(servers: [Int]) async throws {
+        let shop = try await Shop()
+        for server in servers { try await shop.attempt(sale(Int64(server) + 1), at: server) }
+        try await shop.healAndExpectSale(1)
+        #expect(shop.servers.allSatisfy { $0.reader.statistics.counts.retriesUnverified == 0 })
+    }
+
+    @Test(arguments: [0, 1])
+    func `counts one amount after a cell has stopped listing it`(busy: Int) async throws {
+        let shop = try await Shop()
+        try await shop.attempt([(stock, .increment(500))], at: 0)
+        try await shop.attempt([(stock, .increment(700))], at: 1)
+        try await shop.sell(keys("more", 70), at: busy)
+        try await shop.healAndExpect(["{\"value\":430}"], in: stock)
+    }
+
+    @Test func `is the base of a later patch as readers see it`() async throws {
+        let shop = try await Shop()
+        for server in 0..<2 { try await shop.attempt(sale(Int64(server) + 1), at: server) }
+        try await shop.heal()
+        try await shop.send(patch(#"{"n":{"b":3}}"#), to: 1, idempotencyKey: nil, in: cards)
+        try await shop.healAndExpect([#"{"n":{"a":1,"b":3}}"#], in: cards)
+    }
+
+    @Test func `reports attempts with different keys that meet after a split`() async throws {
+        let shop = try await Shop()
+        try await shop.attempt([(sales, put("1"))], at: 0)
+        try await shop.attempt([(sales, put("2")), (carts, put("2"))], at: 1)
+        try await shop.healAndExpect(["1"], in: sales)
+        try await shop.healAndExpect(["2"], in: carts)
+        #expect(shop.servers.allSatisfy { $0.reader.statistics.counts.retriesUnverified > 0 })
     }
 }

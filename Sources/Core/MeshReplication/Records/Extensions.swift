@@ -34,6 +34,11 @@ package struct Extensions: Hashable, Sendable {
         Extensions((fields.filter { $0.tag != field.tag } + [field]).sorted { $0.tag < $1.tag })
     }
 
+    package func removing(_ tags: UInt8...) -> Extensions {
+        guard fields.contains(where: { tags.contains($0.tag) }) else { return self }
+        return Extensions(fields.filter { !tags.contains($0.tag) })
+    }
+
     package var firstCriticalTag: UInt8? { fields.first.flatMap { $0.tag < 128 ? $0.tag : nil } }
 
     func encode(to writer: inout WireWriter) {

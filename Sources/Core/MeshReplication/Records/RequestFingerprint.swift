@@ -9,6 +9,9 @@ package struct RequestFingerprint: Hashable, Sendable {
     /// The size of the extension, including its tag and length.
     package static let fieldByteCount = 11
 
+    /// The reserved value of a request that its idempotency key alone identifies.
+    package static let keyOnly: RequestFingerprint = RequestFingerprint(bits: UInt64.max)
+
     /// The first eight bytes of the request's hash, little endian.
     package let bits: UInt64
 

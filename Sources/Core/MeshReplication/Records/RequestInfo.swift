@@ -82,9 +82,15 @@ package struct IdempotentWrite: Hashable, Sendable {
     package init?(_ record: Record, _ merge: MergeKind) {
         guard !record.extensions.fields.isEmpty, let request = RequestInfo(record.extensions)
         else { return nil }
-        (requestID, index) = (request.id, request.index)
-        (kind, part, self.merge) = (record.kind, record.part, merge)
-        (contentType, body) = (record.contentType, record.body)
+        // The attempts of a key-only request may differ in their order and content.
+        let isKeyOnly: Bool = record.isKeyOnly
+        requestID = request.id
+        index = isKeyOnly ? RequestInfo.writesMax : request.index
+        self.merge = merge
+        kind = isKeyOnly ? .put : record.kind
+        part = record.part
+        contentType = isKeyOnly ? "" : record.contentType
+        body = isKeyOnly ? [] : record.body
     }
 
     /// Writes everything that distinguishes it from other writes, for hashing.

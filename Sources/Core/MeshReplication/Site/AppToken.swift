@@ -15,23 +15,59 @@ package struct AppGrant: Hashable, Sendable {
         package static func < (lhs: Right, rhs: Right) -> Bool { lhs.rawValue < rhs.rawValue }
     }
 
+    /// The keys that a grant may write. Each case includes the earlier ones.
+    package enum Reach: Comparable, Hashable, Sendable {
+        case noKeys
+        case newKeys
+        /// Also the keys whose values all have the client as their writer.
+        case ownKeys
+        case allKeys
+    }
+
+    private static let reaches: [(letters: String, reach: Reach)] = [
+        ("r", .noKeys), ("a", .newKeys), ("o", .ownKeys), ("w", .allKeys), ("rw", .allKeys),
+    ]
+    /// A limited grant is encoded as the prefix of a grant for this namespace, which has no
+    /// records. Older servers therefore accept its token or amendment, and grant nothing for it.
+    private static let carrier: String = "_limited"
+
     /// A namespace, or `*` for all that are not built in.
     package let namespace: String
-    package let right: Right
+    package let reach: Reach
+    /// The longest time to live of a value that it writes, and the default.
+    package let ttlCap: RetentionPeriod?
     /// The grant applies to keys with this prefix, which may be empty.
     package private(set) var prefix: [UInt8]
 
-    /// Parses `NAMESPACE`, `NAMESPACE:r`, `:a` or `:w`, and `NAMESPACE:w:PREFIX`.
+    package var right: Right { reach == .allKeys ? .write : reach == .noKeys ? .read : .add }
+
+    /// `UInt32.max` if it may write permanent values.
+    package var ttlSecondsMax: UInt32 { ttlCap?.seconds ?? UInt32.max }
+
+    private var isLimited: Bool { reach == .ownKeys || ttlCap != nil }
+
+    /// Parses `NAMESPACE[:RIGHT[+TTL][:PREFIX]]`, where the right is `r`, `a`, `o` or `w`.
     package init?(_ text: some StringProtocol) {
         let parts = text.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
         guard let name = parts.first, name == "*" || Name.isValidNamespace(name) else { return nil }
-        let rights: [Substring: Right] = ["r": .read, "a": .add, "w": .write, "rw": .write]
-        guard let right = rights[Substring(parts.count > 1 ? String(parts[1]) : "r")] else {
+        let terms: [Substring] = (parts.count > 1 ? String(parts[1]) : "r")
+            .split(separator: "+", maxSplits: 1, omittingEmptySubsequences: false)
+        guard let reach = Self.reaches.first(where: { $0.letters == terms[0] })?.reach else {
             return nil
         }
-        let prefix = parts.count > 2 ? Array(parts[2].utf8) : []
-        guard prefix.count <= RecordKey.byteCountMax else { return nil }
-        (namespace, self.right, self.prefix) = (String(name), right, prefix)
+        let cap: RetentionPeriod? = terms.count > 1 ? RetentionPeriod(String(terms[1])) : nil
+        if terms.count > 1 {
+            guard reach != .noKeys, Lifetime.validSeconds.contains(cap?.seconds ?? 0) else {
+                return nil
+            }
+        }
+        namespace = String(name)
+        self.reach = reach
+        ttlCap = cap
+        prefix = parts.count > 2 ? Array(parts[2].utf8) : []
+        guard namespace != Self.carrier, !(isLimited && isBuiltIn),
+            encodedPrefix.count <= RecordKey.byteCountMax
+        else { return nil }
     }
 
     package func covers(_ name: String) -> Bool {
@@ -45,37 +81,58 @@ package struct AppGrant: Hashable, Sendable {
 
     /// The form that `init(_:)` parses.
     package var text: String {
-        let right = [Right.read: "r", .add: "a", .write: "w"][right] ?? "r"
-        let base = "\(namespace):\(right)"
-        return prefix.isEmpty ? base : base + ":" + String(decoding: prefix, as: UTF8.self)
+        textWithoutPrefix + (prefix.isEmpty ? "" : ":" + String(decoding: prefix, as: UTF8.self))
+    }
+
+    private var textWithoutPrefix: String {
+        let letters: String = Self.reaches.first { $0.reach == reach }?.letters ?? "r"
+        let cap: String = ttlCap.map { "+\($0)" } ?? ""
+        return "\(namespace):\(letters)\(cap)"
+    }
+
+    private var encodedPrefix: [UInt8] {
+        guard isLimited else { return prefix }
+        // The placeholder makes older servers, too, treat a token that delegates as an invitation.
+        let mark: [UInt8] = reach == .ownKeys ? Self.placeholder : []
+        return mark + Array("\(textWithoutPrefix):".utf8) + prefix
     }
 
     func withPrefix(_ prefix: [UInt8]) -> AppGrant? {
         var grant: AppGrant = self
         grant.prefix = prefix
-        return prefix.count <= RecordKey.byteCountMax ? grant : nil
+        return grant.encodedPrefix.count <= RecordKey.byteCountMax ? grant : nil
     }
 
     func encode(to writer: inout WireWriter) {
-        writer.short(namespace.utf8)
-        writer.u8(right.rawValue)
-        writer.medium(prefix)
+        writer.short((isLimited ? Self.carrier : namespace).utf8)
+        writer.u8(isLimited ? Right.write.rawValue : right.rawValue)
+        writer.medium(encodedPrefix)
     }
 
-    init(from reader: inout WireReader) throws(WireError) {
+    private init(from reader: inout WireReader) throws(WireError) {
         namespace = String(decoding: try reader.short(), as: UTF8.self)
         guard namespace == "*" || Name.isValidNamespace(namespace) else {
             throw .invalid("namespace")
         }
         guard let right = Right(rawValue: try reader.u8()) else { throw .invalid("right") }
-        self.right = right
+        reach = right == .write ? .allKeys : right == .add ? .newKeys : .noKeys
+        ttlCap = nil
         prefix = try reader.medium("prefix", limit: RecordKey.byteCountMax)
+    }
+
+    /// The limited grant that this one carries; nil if it carries none, or one of a later release.
+    private var carried: AppGrant? {
+        guard namespace == Self.carrier, reach == .allKeys else { return nil }
+        let start: Int = prefix.starts(with: Self.placeholder) ? Self.placeholder.count : 0
+        let grant: AppGrant? = AppGrant(String(decoding: prefix[start...], as: UTF8.self))
+        return grant?.isLimited == true && grant?.encodedPrefix == prefix ? grant : nil
     }
 
     static func list(from reader: inout WireReader) throws(WireError) -> [AppGrant] {
         var grants: [AppGrant] = []
         for _ in 0..<(try reader.count("grants", limit: AppToken.grantsMax)) {
-            grants.append(try AppGrant(from: &reader))
+            let grant = try AppGrant(from: &reader)
+            grants.append(grant.carried ?? grant)
         }
         return grants
     }
@@ -98,7 +155,8 @@ package struct AppToken: Hashable, Sendable {
     /// In milliseconds since 1970, or 0 if the token never expires.
     package let expires: UInt64
     package let grants: [AppGrant]
-    /// An *invitation* may delegate, and has grants with `{name}` that only its children can use.
+    /// An *invitation* may delegate, and has grants that only its children can use: those with
+    /// `{name}`, and those for a client's own keys.
     package let isInvitation: Bool
     /// This is set for a delegated token, and is not part of `encoded`.
     package private(set) var descent: Descent?

@@ -46,11 +46,12 @@ extension AppToken {
 }
 
 extension AppGrant {
-    private static let placeholder: [UInt8] = Array("{name}".utf8)
+    static let placeholder: [UInt8] = Array("{name}".utf8)
 
     package var isBuiltIn: Bool { namespace.hasPrefix("_") }
 
-    var isTemplate: Bool { prefix.firstRange(of: Self.placeholder) != nil }
+    /// Whether its meaning depends on the holder's name.
+    var isTemplate: Bool { reach == .ownKeys || prefix.firstRange(of: Self.placeholder) != nil }
 
     var allowsDelegation: Bool {
         namespace == Delegation.namespace && right == .write && prefix.isEmpty
@@ -62,7 +63,9 @@ extension AppGrant {
     }
 
     package func includes(_ other: AppGrant) -> Bool {
-        guard right >= other.right, covers(other.namespace, other.prefix) else { return false }
+        guard reach >= other.reach, covers(other.namespace, other.prefix),
+            other.reach == .noKeys || ttlSecondsMax >= other.ttlSecondsMax
+        else { return false }
         // A grant for a saved SQL statement holds a whole name: `sales` does not cover `sales2`.
         return namespace != NamespacePolicy.statementNamespace || prefix.isEmpty
             || prefix == other.prefix

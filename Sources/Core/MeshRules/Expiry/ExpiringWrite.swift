@@ -23,14 +23,25 @@ extension RecordContent {
 
     /// Peers date a request by the records that carry its idempotency key. An automatic record's
     /// old timestamp would make the request look older than it is, so that record omits the key.
+    ///
+    /// A tombstone names no writer, because it outlives the value.
     func extensions(ofRequest request: Extensions) -> Extensions {
-        var result: Extensions = request
+        var result: Extensions = kind == .delete ? request.removing(WriterName.tag) : request
         if isAutomatic {
-            let idempotencyTags: [UInt8] = [RequestInfo.tag, RequestFingerprint.tag]
-            let otherExtensions = request.fields.filter { !idempotencyTags.contains($0.tag) }
-            result = Extensions(otherExtensions).setting(.automatic)
+            result = result.removing(
+                RequestInfo.tag, RequestFingerprint.tag, RequestShape.tag, WriterName.tag
+            ).setting(.automatic)
         }
         return lifetime.map { result.setting($0.field) } ?? result
+    }
+
+    /// The writer that an automatic copy of a field keeps, or nil for any other record.
+    func preservedWriter(from live: @autoclosure () -> [RecordVersion]) -> WriterName? {
+        guard isAutomatic, kind == .put else { return nil }
+        let original: RecordVersion? = live().first {
+            $0.record.part == field && $0.record.body == body
+        }
+        return original.flatMap { WriterName($0.record.extensions) }
     }
 
     /// The timestamp that an automatic record keeps, or nil for any other record. Older servers

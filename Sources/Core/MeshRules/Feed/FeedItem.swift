@@ -27,9 +27,11 @@ package struct FeedItem: Sendable {
     package init(entry: StoredVersion, among versions: [StoredVersion], in scope: Scope) {
         let key = entry.record.key
         (id, self.scope) = (EventID.entry(entry, in: scope), scope)
+        let state = KeyState(key, versions)
+        // The attempts of a key-only request may differ, so report the one that reads return.
+        let shown: StoredVersion = entry.record.isKeyOnly ? state.shown(for: entry) : entry
         kind = .change(
-            key, version: entry, state: KeyState(key, versions),
-            origin: WriteOrigin(entry.record.extensions))
+            key, version: shown, state: state, origin: WriteOrigin(shown.record.extensions))
     }
 
     /// The state of a key, merged from its live versions. A new `salt` gives it a new event ID.

@@ -71,6 +71,9 @@ struct CommitIngester {
                     reads.idempotencyEntries.insert(
                         RequestIdentity.neighbourKey(request.id, in: scope))
                     reads.idempotencyEntries.insert(RequestIdentity.localKey(request.id, in: scope))
+                    if record.isKeyOnly {
+                        reads.idempotencyEntries.formUnion(KeyOnlyRequest.entryKeys(request.id))
+                    }
                 }
                 for dot in record.context.dots {
                     reads.logsByNode.insert(NodeLogsID(scope: scope, node: dot.author.node))

@@ -36,13 +36,14 @@ package final class StoredVersion: Sendable {
 
     fileprivate func withContent(
         _ kind: MeshReplication.Record.Kind, _ type: String, body: [UInt8],
-        position: FeedPosition
+        position: FeedPosition, writer: WriterName? = nil
     ) -> StoredVersion {
         StoredVersion(
             dot: dot,
             record: MeshReplication.Record(
                 kind: kind, stamp: record.stamp, key: record.key, context: .empty,
-                contentType: type, body: body),
+                contentType: type, body: body,
+                extensions: writer.map { Extensions([$0.field]) } ?? Extensions.none),
             position: position, merge: merge)
     }
 }
@@ -124,9 +125,13 @@ package final class KeyState: Sendable {
                 : $0.record.part.lexicographicallyPrecedes($1.record.part)
         }
         let position = newest(of: parts)
+        let lastPut: StoredVersion? = winners.filter { $0.record.kind == .put }
+            .min { $0.precedes($1) }
         let object =
             set.holdsValue
-            ? latest.withContent(.put, "application/json", body: set.object, position: position)
+            ? latest.withContent(
+                .put, "application/json", body: set.object, position: position,
+                writer: lastPut.flatMap { WriterName($0.record.extensions) })
             : latest.withContent(.delete, "", body: [], position: position)
         return [object] + siblings
     }
@@ -137,14 +142,22 @@ package final class KeyState: Sendable {
 
     /// Removes duplicates. A retried write has one record (an *attempt*) from each server that
     /// applied it. The earliest is kept, so that a delayed attempt cannot hide a later value.
-    private static func distinct(_ versions: [StoredVersion]) -> [StoredVersion] {
+    ///
+    /// The attempts of a key-only request may differ. That of the lowest author is kept, as it is
+    /// in a counter, so that all servers show the same attempt for every write of a batch.
+    static func distinct(_ versions: [StoredVersion]) -> [StoredVersion] {
         var first: [IdempotentWrite: StoredVersion] = [:]
         let writes = versions.map { IdempotentWrite($0.record, $0.merge) }
         for (write, version) in zip(writes, versions) {
             guard let write else { continue }
             // Skip a later attempt. `precedes` means "is older" in a log, and "is newer" elsewhere.
             let isOldestFirst: Bool = version.merge == .log
-            if let kept = first[write], version.precedes(kept) != isOldestFirst { continue }
+            if let kept = first[write] {
+                let isHidden: Bool =
+                    version.record.isKeyOnly
+                    ? kept.dot < version.dot : version.precedes(kept) != isOldestFirst
+                if isHidden { continue }
+            }
             first[write] = version
         }
         if first.isEmpty { return versions }

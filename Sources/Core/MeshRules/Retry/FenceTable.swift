@@ -27,9 +27,8 @@ enum FenceTable {
         for key in appliedEntryKeys(of: fence) {
             guard let entry = work.idempotencyEntry(key) else { continue }
             // An entry of release 0.1.0 has no fingerprint, so it may be of this request.
-            if entry.attempts == nil || entry.attempts?.fingerprint == fence.fingerprint {
-                return false
-            }
+            let applied: RequestFingerprint = entry.attempts?.fingerprint ?? fence.fingerprint
+            if applied == fence.fingerprint || applied == .keyOnly { return false }
         }
         let key: String = entryKey(fence.requestID, fence.fingerprint)
         if work.idempotencyEntry(key) == nil {
@@ -61,11 +60,13 @@ enum FenceTable {
 }
 
 extension WriteRequest {
-    /// Returns nil for a request without an idempotency key.
+    /// Returns nil for a request without an idempotency key. The fence covers only this content,
+    /// so that a key-only request that was refused can be tried with other writes.
     package func fence(for reason: RequestFence.Reason) -> RequestFence? {
         guard let identity else { return nil }
         return RequestFence(
-            requestID: identity.id, fingerprint: identity.fingerprint, reason: reason,
+            requestID: identity.id, fingerprint: RequestFingerprint(of: identity.contentHash),
+            reason: reason,
             scopes: ([first] + others).map(\.scope))
     }
 }

@@ -12,7 +12,8 @@ internal import MeshTrust
 /// increment may also be listed in a *cell*, which is one server's own record of a counter.
 ///
 /// A malicious neighbour could put a client's idempotency key on unrelated records to fake a
-/// success. A neighbour's records therefore count only if their content matches the request too.
+/// success. A neighbour's records therefore count only if their content matches the request too,
+/// unless the client has asked that the key alone identifies it (`KeyOnlyRequest`).
 struct ReplayLookup {
     /// Which neighbour applied a request and when, according to one of the request's records.
     private typealias Attempt = (author: Author, stamp: HybridTime)
@@ -23,6 +24,14 @@ struct ReplayLookup {
     func ownReceipts(for part: RequestPart, in work: Workspace) throws(WriteRefusal) -> [Receipt]? {
         guard let identity = part.identity, let entry = work.idempotencyEntry(part.entryKeys.own)
         else { return nil }
+        if identity.isKeyOnly {
+            let receipts: [Receipt] = KeyOnlyRequest.receipts(for: part, in: work)
+            let live: Set<Dot> = Set(receipts.flatMap(\.live))
+            let isIntact: Bool = entry.receipts.compactMap(\.dot).allSatisfy {
+                live.contains($0) || !missingRecords.includes($0, in: part.scope)
+            }
+            return isIntact ? receipts : nil
+        }
         guard entry.requestHash == identity.contentHash else { throw .idempotencyMismatch }
         let isLost: Bool = zip(part.writes, entry.receipts).contains { write, receipt in
             guard let dot = receipt.dot, missingRecords.includes(dot, in: part.scope) else {
@@ -76,7 +85,7 @@ struct ReplayLookup {
         case .floor(let shortage) where missingRecords.mayAffect(shortage.missingRights.scope):
             return .outcomeUnknown(.catchingUp)
         case .floor, .preconditionFailed, .exists, .inBatch(_, .preconditionFailed),
-            .inBatch(_, .exists):
+            .inBatch(_, .exists), .notOwner, .inBatch(_, .notOwner):
             return wasApplied(parts, in: work) ? .outcomeUnknown(.partlyReplicated) : refusal
         default: return refusal
         }
@@ -86,7 +95,9 @@ struct ReplayLookup {
     private func wasApplied(_ parts: [RequestPart], in work: Workspace) -> Bool {
         for part in parts {
             guard let identity = part.identity else { return false }
-            if work.idempotencyEntry(part.entryKeys.own)?.requestHash == identity.contentHash {
+            if let entry = work.idempotencyEntry(part.entryKeys.own),
+                identity.isKeyOnly || entry.requestHash == identity.contentHash
+            {
                 return true
             }
             if neighbourEntryReceipts(for: part, in: work) != nil { return true }
@@ -116,9 +127,11 @@ struct ReplayLookup {
         for version in live {
             let record: Record = version.record
             let hasSameType = record.kind == write.kind && record.contentType == write.contentType
-            guard let requestInfo = RequestInfo(record.extensions), requestInfo.id == identity.id,
-                requestInfo.index == part.start + index, hasSameType, record.body == write.body
+            guard let requestInfo = RequestInfo(record.extensions), requestInfo.id == identity.id
             else { continue }
+            let isSameWrite: Bool =
+                requestInfo.index == part.start + index && hasSameType && record.body == write.body
+            guard isSameWrite || identity.isKeyOnly else { continue }
             return Receipt(
                 dot: version.dot, live: live.map(\.dot), isNew: requestInfo.isNew,
                 number: SerialNumber(record.extensions))
@@ -129,8 +142,10 @@ struct ReplayLookup {
     private func neighbourEntryReceipts(for part: RequestPart, in work: Workspace) -> [Receipt]? {
         guard let identity = part.identity,
             let entry = work.idempotencyEntry(part.entryKeys.neighbours),
-            entry.receipts.count == part.requestWriteCount,
-            !isRevoked(entry, of: part.scope, in: work),
+            !isRevoked(entry, of: part.scope, in: work)
+        else { return nil }
+        if identity.isKeyOnly { return KeyOnlyRequest.receipts(for: part, in: work) }
+        guard entry.receipts.count == part.requestWriteCount,
             NeighbourRequest.matches(entry, part, fingerprint: identity.fingerprint)
         else { return nil }
         return zip(part.writes, entry.receipts[part.start...]).map { write, receipt in
@@ -201,7 +216,7 @@ struct ReplayLookup {
     ) throws(WriteRefusal) -> Bool {
         let entries: [IdempotencyEntry] = entries(for: increment, in: work)
         let dot: Dot? = Self.cellDot(
-            including: increment.value, among: counter.active, entries: entries)
+            including: increment, among: counter.active, entries: entries)
         if dot == nil, !entries.isEmpty { throw .idempotencyMismatch }
         return dot != nil
     }
@@ -212,15 +227,23 @@ struct ReplayLookup {
     func receipt(for increment: KeyedIncrement, in work: Workspace) -> Receipt? {
         let live: [RecordVersion] = work.liveVersions(increment.counter)
         let entries: [IdempotencyEntry] = entries(for: increment, in: work)
-        return Self.cellDot(including: increment.value, among: live, entries: entries).map {
+        return Self.cellDot(including: increment, among: live, entries: entries).map {
             Self.receipt(forCellAt: $0, among: live)
         }
     }
 
     private static func cellDot(
-        including increment: Increment, among live: [RecordVersion], entries: [IdempotencyEntry]
+        including keyed: KeyedIncrement, among live: [RecordVersion], entries: [IdempotencyEntry]
     ) -> Dot? {
-        live.first { $0.cell?.lists(increment) ?? false }?.dot
+        let increment: Increment = keyed.value
+        if keyed.isKeyOnly {
+            let listing: RecordVersion? = live.first { version in
+                let listed: [Increment] = version.cell?.entries.flatMap(\.listed) ?? []
+                return listed.contains { $0.id == increment.id }
+            }
+            return listing?.dot ?? entries.first?.receipts.first?.dot
+        }
+        return live.first { $0.cell?.lists(increment) ?? false }?.dot
             ?? entries.first { $0.requestHash == IncrementEntries.hash(increment) }?.receipts.first?
             .dot
     }

@@ -10,19 +10,24 @@ final class RequestIdentity: Sendable {
     /// A hash of the client's idempotency key.
     let id: [UInt8]
     let contentHash: Digest
-    /// A short form of `contentHash`, which the request's records carry.
+    /// A short form of `contentHash`, or `.keyOnly`, which the request's records carry.
     let fingerprint: RequestFingerprint
     /// Encoded once for all records of the request.
     let fingerprintField: Extensions.Field
     /// The key of the entry that exists if this server has promised never to apply the request.
     let fenceKey: String
+    /// Nil unless the idempotency key alone identifies the request. See `KeyOnlyRequest`.
+    let shape: RequestShape?
 
-    init(_ idempotency: (name: String, request: Digest)) {
+    var isKeyOnly: Bool { shape != nil }
+
+    init(_ idempotency: (name: String, request: Digest), shape: RequestShape? = nil) {
         id = RequestInfo.id(of: idempotency.name)
         contentHash = idempotency.request
-        fingerprint = RequestFingerprint(of: contentHash)
+        self.shape = shape
+        fingerprint = shape == nil ? RequestFingerprint(of: contentHash) : .keyOnly
         fingerprintField = fingerprint.field
-        fenceKey = FenceTable.entryKey(id, fingerprint)
+        fenceKey = FenceTable.entryKey(id, RequestFingerprint(of: contentHash))
     }
 
     /// The key for a request that this server applied.
@@ -79,6 +84,29 @@ enum IncrementEntries {
         return Blake2b.hash(writer.bytes)
     }
 
+    /// The ID of an increment of a key-only request, which does not depend on its position.
+    ///
+    /// - Parameter earlier: How many increments of the same counter precede it in the request.
+    static func id(of request: [UInt8], for counter: KeyName, after earlier: Int) -> UInt64 {
+        let name: [UInt8] = Array("\(counter.scope) ".utf8) + counter.key.utf8
+        return Increment.id(of: request + name, at: earlier)
+    }
+
+    /// The amount that this server added for a key-only request; nil for any other entry.
+    static func keyOnlyAmount(of entry: IdempotencyEntry) -> Int64? {
+        guard entry.attempts?.fingerprint == RequestFingerprint.keyOnly else { return nil }
+        var reader = WireReader(entry.requestHash.array)
+        return try? reader.signed()
+    }
+
+    /// Another attempt may add another amount, so the entry holds its own in place of a hash.
+    private static func keyOnlyHash(_ increment: Increment) -> Digest {
+        var writer = WireWriter(reserving: 32)
+        writer.signed(increment.amount)
+        let padding: [UInt8] = Array(repeating: 0, count: 32 - writer.bytes.count)
+        return Digest(writer.bytes + padding) ?? Digest.zero
+    }
+
     /// Builds the idempotency entry which says that the cell at `dot` includes an increment.
     ///
     /// - Parameter ordinal: How many increments this node's generation had after the request, if
@@ -90,8 +118,10 @@ enum IncrementEntries {
         let receipt = Receipt(
             dot: dot, live: ordinal == nil ? [dot] : [], isNew: false,
             value: ordinal.map { Int64(clamping: $0) })
+        let isKeyOnly: Bool = attempts?.fingerprint == RequestFingerprint.keyOnly
         return IdempotencyEntry(
-            requestHash: hash(increment), receipts: [receipt], attempts: attempts)
+            requestHash: isKeyOnly ? keyOnlyHash(increment) : hash(increment), receipts: [receipt],
+            attempts: attempts)
     }
 
     /// Whether the counter still includes the increment of `entry`. A database rebuild can recover

@@ -44,8 +44,9 @@ struct RetryCorrector {
                 let deferredIncrements: Set<Increment> = cancel(
                     repair.duplicates(of: key, work, context), of: key, under: current.id,
                     with: &writer, in: &work, followUps: &followUps)
+                let deferredIDs: Set<UInt64> = Set(deferredIncrements.map(\.id))
                 let evidence = (repair.remoteIncrements[key] ?? []).filter {
-                    deferredIncrements.contains($0.increment)
+                    deferredIDs.contains($0.increment.id)
                 }
                 let droppedCount: Int = deferred.add(evidence, to: key)
                 work.counts.retriesUnverified += droppedCount

@@ -49,7 +49,8 @@ struct RetryInspector {
         } else {
             let attemptsByID = detection(work).attemptsByID
             let unverified: Int = detection(work).findDuplicateRequests(attemptsByID, for: &retries)
-            work.counts.retriesUnverified += unverified
+            let differing: Int = KeyOnlyRequest.storeAll(of: admitted, in: &work)
+            work.counts.retriesUnverified += unverified + differing
             NeighbourRequest.storeAll(of: admitted, attemptsByID: attemptsByID, in: &work)
         }
     }

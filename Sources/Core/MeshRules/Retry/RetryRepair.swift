@@ -183,13 +183,22 @@ struct RetryRepair {
             context.isNeighbour($0.node, in: work)
         }
         return ((remoteIncrements[name] ?? []) + stillListed).compactMap { remote in
-            let local = generation(counting: remote.increment, of: name, work, context.node)
+            let own: Increment = ownCopy(of: remote.increment, in: name, work)
+            let local = generation(counting: own, of: name, work, context.node)
             // A peer may merely have returned this node's only copy.
             guard let local, remote.node != context.node || remote.otherCopy.generation != local
             else { return nil }
             return DuplicateIncrements.Duplicate(
-                remote.increment, in: local, otherNode: remote.node, otherCopy: remote.otherCopy)
+                own, in: local, otherNode: remote.node, otherCopy: remote.otherCopy)
         }
+    }
+
+    /// This node's attempt of an increment, whose amount may differ if the request is key-only.
+    private func ownCopy(of increment: Increment, in name: KeyName, _ work: Workspace) -> Increment
+    {
+        let key: String = IncrementEntries.localKey(increment.id, of: name.key, in: name.scope)
+        let amount: Int64? = work.idempotencyEntry(key).flatMap(IncrementEntries.keyOnlyAmount)
+        return Increment(id: increment.id, amount: amount ?? increment.amount)
     }
 
     /// Which of this node's logs applied an increment. Nil if never applied, lost or cancelled.
@@ -204,7 +213,8 @@ struct RetryRepair {
             return IncrementEntries.generationTotals(of: node, among: live)
                 .first { $0.listed.contains(increment) }?.generation
         }
-        guard stored.requestHash == IncrementEntries.hash(increment),
+        let isKeyOnly: Bool = IncrementEntries.keyOnlyAmount(of: stored) != nil
+        guard isKeyOnly || stored.requestHash == IncrementEntries.hash(increment),
             !IncrementEntries.isCancelled(stored), IncrementEntries.isCounted(stored, among: live)
         else { return nil }
         return stored.receipts.first?.dot?.author.generation

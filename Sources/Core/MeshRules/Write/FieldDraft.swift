@@ -23,12 +23,13 @@ struct FieldDraft {
 
     init(_ versions: [RecordVersion]) {
         let fieldVersions = versions.filter { $0.merge == .fields }
-        let set = FieldSet(fieldVersions.map { ($0.record, $0.dot) })
+        let shown: [RecordVersion] = Self.withoutHiddenAttempts(fieldVersions)
+        let set = FieldSet(shown.map { ($0.record, $0.dot) })
         values.reserveCapacity(fieldVersions.count)
         contextSizes.reserveCapacity(fieldVersions.count)
         for (name, field) in set.fields {
             if !field.siblings.isEmpty { conflicting.insert(name) }
-            let winner: RecordVersion = fieldVersions[field.winner]
+            let winner: RecordVersion = shown[field.winner]
             if !name.isEmpty, winner.record.kind == .put { values[name] = winner.record.body }
             if name.isEmpty { hasObjectMarker = winner.record.kind == .put }
         }
@@ -44,6 +45,14 @@ struct FieldDraft {
         for version in fieldVersions {
             contextSizes[version.record.part, default: 0] += 1 + version.record.context.dots.count
         }
+    }
+
+    /// A write must build on the attempt of a key-only request that readers see.
+    private static func withoutHiddenAttempts(_ versions: [RecordVersion]) -> [RecordVersion] {
+        guard versions.contains(where: \.record.isKeyOnly) else { return versions }
+        let stored: [StoredVersion] = versions.map { StoredVersion($0, at: .beginning) }
+        let shown: Set<Dot> = Set(KeyState.distinct(stored).map(\.dot))
+        return versions.filter { shown.contains($0.dot) }
     }
 
     var hasValue: Bool { hasObjectMarker || !values.isEmpty }

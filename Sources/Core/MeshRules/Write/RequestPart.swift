@@ -26,6 +26,7 @@ final class RequestPart: Sendable {
     /// are empty if the request has no idempotency key.
     let entryKeys: (own: String, neighbours: String)
     let origin: WriteOrigin?
+    let writer: WriterName?
     private let increments: [KeyedIncrement?]
 
     init(_ part: WriteRequest.Part, of request: WriteRequest, start: Int) {
@@ -36,6 +37,7 @@ final class RequestPart: Sendable {
             request.identity, request.requiredAuthor, request.origin
         )
         fencingToken = request.fencingToken
+        writer = request.writer
         isRetry = request.isRetry
         skipsUnchanged = request.skipsUnchanged
         guard let requestID = request.identity?.id else {
@@ -45,11 +47,19 @@ final class RequestPart: Sendable {
         }
         let own: String = RequestIdentity.localKey(requestID, in: part.scope)
         entryKeys = (own, IdempotencyEntry.neighbourPrefix + own)
-        increments = part.writes.indices.map { index in
+        let isKeyOnly: Bool = request.identity?.isKeyOnly == true
+        var counts: [RecordKey: Int] = [:]
+        increments = part.writes.indices.map { (index: Int) -> KeyedIncrement? in
             guard case .increment(let amount, _) = part.writes[index].effect else { return nil }
+            let counter = KeyName(scope: part.scope, key: part.writes[index].key)
+            let earlier: Int = counts[counter.key] ?? 0
+            if isKeyOnly { counts[counter.key] = earlier + 1 }
+            let id: UInt64 =
+                isKeyOnly
+                ? IncrementEntries.id(of: requestID, for: counter, after: earlier)
+                : Increment.id(of: requestID, at: start + index)
             return KeyedIncrement(
-                Increment(id: Increment.id(of: requestID, at: start + index), amount: amount),
-                of: KeyName(scope: part.scope, key: part.writes[index].key))
+                Increment(id: id, amount: amount), of: counter, isKeyOnly: isKeyOnly)
         }
     }
 
@@ -58,16 +68,24 @@ final class RequestPart: Sendable {
         increments.isEmpty ? nil : increments[index]
     }
 
-    /// The extension fields that identify the request and its origin in the record of one write.
-    func extensions(of index: Int, isNew: Bool, withFingerprint: Bool) -> Extensions {
-        if identity == nil, origin == nil { return .none }
-        let originFields = origin.map { [$0.field] } ?? []
-        guard let identity else { return Extensions(originFields) }
-        let info = RequestInfo(
-            id: identity.id, index: start + index, count: requestWriteCount, isNew: isNew)
-        return Extensions(
-            (withFingerprint ? [info.field, identity.fingerprintField] : [info.field])
-                + originFields)
+    /// The extension fields that identify the request and its sender in the record of one write.
+    func extensions(
+        of index: Int, isNew: Bool, withFingerprint: Bool, withWriter: Bool = true
+    ) -> Extensions {
+        if identity == nil, origin == nil, writer == nil { return .none }
+        // The fields are appended in the order of their tags.
+        var fields: [Extensions.Field] = []
+        fields.reserveCapacity(3)
+        if let identity {
+            let info = RequestInfo(
+                id: identity.id, index: start + index, count: requestWriteCount, isNew: isNew)
+            fields.append(info.field)
+            if withFingerprint || identity.isKeyOnly { fields.append(identity.fingerprintField) }
+        }
+        if let origin { fields.append(origin.field) }
+        if let writer, withWriter { fields.append(writer.field) }
+        if let shape = identity?.shape { fields.append(shape.field) }
+        return Extensions(fields)
     }
 }
 
@@ -76,8 +94,11 @@ final class KeyedIncrement: Sendable {
     let value: Increment
     let counter: KeyName
     let entryKeys: (own: String, neighbours: String)
+    /// Whether an increment with the same ID is the same, whatever its amount.
+    let isKeyOnly: Bool
 
-    init(_ value: Increment, of counter: KeyName) {
+    init(_ value: Increment, of counter: KeyName, isKeyOnly: Bool) {
+        self.isKeyOnly = isKeyOnly
         (self.value, self.counter) = (value, counter)
         entryKeys = IncrementEntries.keys(value.id, of: counter.key, in: counter.scope)
     }

@@ -24,6 +24,7 @@ struct RequestWriter {
         /// Whether nothing is known of the key before the write.
         let isNewKey: Bool
         let effect: Write.Effect
+        let hasWriters: Bool
     }
 
     private let admission: WriteAdmission
@@ -61,6 +62,9 @@ struct RequestWriter {
                 reads.idempotencyEntries.insert(part.entryKeys.own)
                 reads.idempotencyEntries.insert(part.entryKeys.neighbours)
                 reads.idempotencyEntries.insert(identity.fenceKey)
+                if identity.isKeyOnly {
+                    reads.idempotencyEntries.formUnion(KeyOnlyRequest.entryKeys(identity.id))
+                }
             }
         }
     }
@@ -76,6 +80,10 @@ struct RequestWriter {
             throw .limit("a batch must have 1 to \(RuleLimits.batchWritesMax) writes")
         }
         if first.fencingToken?.isSuperseded(in: work) == true { throw .lockLost }
+        if KeyOnlyRequest.wasAppliedWithOtherKeys(parts, missing: replays.missingRecords, in: work)
+        {
+            return parts.flatMap { KeyOnlyRequest.receipts(for: $0, in: work) }.map(\.replayed)
+        }
         // To make a refusal final, this server may have promised never to apply the request.
         try replays.checkFence(of: parts, in: work)
         var plans: [PartPlan]
@@ -173,7 +181,7 @@ struct RequestWriter {
         let merge: MergeKind = policy.policy.merge
         // The writes of one scope share a commit, so that every peer takes all of them or none.
         writer.reserve(
-            records: plan.recordCount, bytes: plan.byteCountWithFingerprints, of: part.scope,
+            records: plan.recordCount, bytes: plan.byteCountWithWriters, of: part.scope,
             under: policy.id, in: &work)
         // Save the timestamp and log position at which the request begins. If another server
         // applies the request too, `VersionRepair` uses both to recognise newer writes.
@@ -191,13 +199,15 @@ struct RequestWriter {
                 key: key, scope: part.scope, policy: policy.id, merge: merge,
                 serial: plan.serialNumbers[index],
                 isNewKey: work.liveVersions(key, in: part.scope).isEmpty,
-                effect: part.writes[index].effect)
+                effect: part.writes[index].effect, hasWriters: plan.hasWriters)
             receipts.append(
                 apply(
                     step: index, of: plan, to: target, with: &writer, in: &work,
                     followUps: &followUps
                 ) { isNew in
-                    part.extensions(of: index, isNew: isNew, withFingerprint: plan.hasFingerprints)
+                    part.extensions(
+                        of: index, isNew: isNew, withFingerprint: plan.hasFingerprints,
+                        withWriter: target.hasWriters)
                 })
         }
         store(receipts, of: part, plan: plan, attempts: attempts, in: &work)
@@ -263,7 +273,7 @@ struct RequestWriter {
     }
 
     private func append(
-        _ content: RecordContent, _ extensions: Extensions, to target: Target,
+        _ content: RecordContent, _ requested: Extensions, to target: Target,
         with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
     ) -> Dot {
         let dot: Dot = writer.nextDot(
@@ -271,8 +281,14 @@ struct RequestWriter {
             followUps: &followUps)
         let stamp: HybridTime = writer.author.nextStamp(
             for: target.key, after: erasures[target.scope])
-        let extensions: Extensions =
-            target.serial.map { extensions.setting($0.field) } ?? extensions
+        var extensions: Extensions = content.extensions(
+            ofRequest: target.serial.map { requested.setting($0.field) } ?? requested)
+        if target.hasWriters,
+            let name = content.preservedWriter(
+                from: work.liveVersions(target.key, in: target.scope))
+        {
+            extensions = extensions.setting(name.field)
+        }
         let preserved: HybridTime? = content.preservedStamp(
             from: work.liveVersions(target.key, in: target.scope))
         let record = Record(
@@ -280,7 +296,7 @@ struct RequestWriter {
             context: causalContext(
                 of: content.field, at: dot, target: target, by: writer, in: &work),
             contentType: content.contentType, body: content.body,
-            extensions: content.extensions(ofRequest: extensions))
+            extensions: extensions)
         writer.append(
             record, at: dot, merge: target.merge, to: target.scope, in: &work, followUps: &followUps
         )
@@ -314,6 +330,10 @@ struct RequestWriter {
         in work: inout Workspace
     ) {
         guard let identity = part.identity else { return }
+        if identity.isKeyOnly {
+            let dot: Dot? = receipts.last { $0.dot != nil }?.dot
+            KeyOnlyRequest.store(identity, at: dot, attempts: attempts, in: &work)
+        }
         if !plan.replaysIncrements {
             work.storeIdempotencyEntry(
                 part.entryKeys.own,

@@ -12,6 +12,8 @@ struct WritePlan {
     var recordCount: Int = 0
     /// An upper bound of the records' size, without request fingerprints.
     var byteCount: Int = 0
+    /// An upper bound of the size of the writers' names that `byteCount` does not include.
+    var writerByteCount: Int = 0
     /// Who inherits former servers' *rights*: the amounts that they could subtract from a counter.
     var succession: RightsSuccession = RightsSuccession()
     var spread: RightsSpread = RightsSpread()
@@ -30,6 +32,13 @@ struct WritePlan {
     /// Whether the commit has room for the request's fingerprint (a short hash) in each record.
     /// Fingerprints do not count against the size limit of a client's batch.
     var hasFingerprints: Bool { byteCountWithFingerprints <= CommitHeader.recordBytesMax }
+
+    var byteCountWithWriters: Int { byteCountWithFingerprints + writerByteCount }
+
+    /// Whether the commit has room for the writers' names, which do not count against it either.
+    var hasWriters: Bool {
+        writerByteCount == 0 || byteCountWithWriters <= CommitHeader.recordBytesMax
+    }
 
     var replaysIncrements: Bool {
         steps.contains { if case .replayedIncrement = $0 { true } else { false } }
@@ -98,6 +107,13 @@ struct PlannedKey {
     var cellBytes: Int = 0
     /// Nil unless the namespace merges JSON objects field by field.
     var fields: FieldDraft?
+
+    /// Whether the key has no value, or only values of this writer. An earlier write of the request
+    /// has passed this check already.
+    func isOwned(by writer: WriterName?) -> Bool {
+        !hasValue || lastWriteDot != nil
+            || stored.allSatisfy { $0.record.kind == .delete || writer?.wrote($0.record) == true }
+    }
 
     var entityTag: String? {
         if let lastWriteDot { return EntityTag.of([lastWriteDot]) }

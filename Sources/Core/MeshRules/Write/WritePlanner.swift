@@ -60,6 +60,7 @@ struct WritePlanner {
                 plan.byteCount += size(
                     of: step, for: write, key: key, hasRequestID: part.identity != nil)
                 plan.byteCount += records * (part.origin?.fieldByteCount ?? 0)
+                addSenderBytes(of: step, in: part, to: &plan)
                 if write.series != nil { plan.byteCount += SerialNumber.fieldByteCountMax }
                 if write.ttlSeconds != nil || write.isExpiry || merge == .fields {
                     plan.byteCount += step.contents.reduce(0) { $0 + $1.expiryByteCount }
@@ -70,6 +71,11 @@ struct WritePlanner {
             }
             plan.steps.append(step)
             if tracksKeys { keys[write.key] = key }
+        }
+        // A record without its writer would belong to nobody.
+        if part.writes.contains(where: \.needsOwnership) {
+            plan.byteCount += plan.writerByteCount
+            plan.writerByteCount = 0
         }
         guard plan.byteCount <= CommitHeader.recordBytesMax else {
             throw .limit(
@@ -83,6 +89,21 @@ struct WritePlanner {
         }
         if let refusal = part.validator?(PatchResult.all(of: part.writes, keys)) { throw refusal }
         return plan
+    }
+
+    /// Adds the size of a write's extensions for its writer and for a key-only request.
+    private func addSenderBytes(
+        of step: PlannedWrite, in part: RequestPart, to plan: inout WritePlan
+    ) {
+        if merge == .counter { return }
+        plan.writerByteCount += step.recordCount * (part.writer?.fieldByteCount ?? 0)
+        if case .fields(let contents) = step {
+            // A copy of an unchanged field keeps its own writer.
+            plan.writerByteCount += contents.count { $0.isAutomatic } * WriterName.fieldByteCountMax
+        }
+        guard part.identity?.isKeyOnly == true else { return }
+        plan.byteCount +=
+            step.recordCount * (RequestFingerprint.fieldByteCount + RequestShape.fieldByteCount)
     }
 
     private static func repeatsKey(_ writes: [Write]) -> Bool {
@@ -199,6 +220,7 @@ struct WritePlanner {
             return .replayedLogRecord(receipt)
         }
         try checkCondition(of: write, on: key, in: scope)
+        if write.needsOwnership, !key.isOwned(by: part.writer) { throw .notOwner(write.key) }
         if key.lastWriteDot == nil, unchangedPuts?.canSkip(write, over: key.stored) == true {
             return .nothing
         }

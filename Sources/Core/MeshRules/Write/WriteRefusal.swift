@@ -12,6 +12,8 @@ package enum WriteRefusal: Error, Hashable, Sendable {
     case revoked
     /// The key does not meet the write's condition. `current` is its entity tag.
     case preconditionFailed(current: String?)
+    /// The client may change only its own keys, and this one has a value of another writer.
+    case notOwner(RecordKey)
     /// A write-once key already has a value.
     case exists(RecordKey)
     /// The idempotency key was used for another request.
@@ -52,6 +54,8 @@ extension WriteRefusal: CustomStringConvertible {
         case .revoked: "this server was revoked and accepts no writes; use another server"
         case .preconditionFailed(let current):
             "the key's current version is \(current ?? "none"), which does not match the condition"
+        case .notOwner(let key):
+            "another client wrote '\(key)', and the token may change only its own records"
         case .exists(let key): "'\(key)' already exists, and the namespace is write-once"
         case .idempotencyMismatch: "the idempotency key was already used for a different request"
         case .wrongMerge(let message), .notFields(let message), .amount(let message),

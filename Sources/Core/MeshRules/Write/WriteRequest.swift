@@ -14,6 +14,8 @@ package struct Write: Sendable {
     package var isExpiry: Bool = false
     /// Asks for the entry to be numbered consecutively within this series, as for sales receipts.
     package var series: String?
+    /// Whether it is refused unless the request's `writer` wrote every live value of the key.
+    package var needsOwnership: Bool = false
 
     package enum Effect: Hashable, Sendable {
         case put(contentType: String, body: [UInt8])
@@ -46,6 +48,8 @@ package struct Write: Sendable {
     package var kind: Record.Kind {
         if case .delete = effect { .delete } else { .put }
     }
+
+    var isIncrement: Bool { if case .increment = effect { true } else { false } }
 
     package var contentType: String {
         if case .put(let type, _) = effect { type } else { "" }
@@ -124,12 +128,14 @@ package struct WriteRequest: Sendable {
     package var others: [Part]
     /// The client's idempotency key (`name`), and a hash of the request's content.
     package var idempotency: (name: String, request: Digest)? {
-        didSet { identity = idempotency.map(RequestIdentity.init) }
+        didSet { identity = idempotency.map { RequestIdentity($0) } }
     }
     /// `idempotency` in the form that records and the store use.
     private(set) var identity: RequestIdentity?
     /// The connector that sent the request. It is stored in every record, except for counters.
     package var origin: WriteOrigin?
+    /// The token that sent the request. It is stored with every value, except for counters.
+    package var writer: WriterName?
     /// Whether an earlier attempt got no definite response, and so may still be applied somewhere.
     package var isRetry: Bool = false
     /// If set, the request is refused unless this server still writes as this author. That puts the
@@ -147,13 +153,21 @@ package struct WriteRequest: Sendable {
         self.first = first
         self.others = others
         self.idempotency = idempotency
-        identity = idempotency.map(RequestIdentity.init)
+        identity = idempotency.map { RequestIdentity($0) }
     }
 
     package init(
         scope: Scope, writes: [Write], idempotency: (name: String, request: Digest)? = nil
     ) {
         self.init(Part(scope: scope, writes: writes), idempotency: idempotency)
+    }
+
+    /// Lets the idempotency key alone identify the request, whose writes must be complete.
+    package mutating func identifyByKeyAlone() {
+        let keys: [(scope: Scope, key: RecordKey)] = ([first] + others).flatMap { part in
+            part.writes.map { (scope: part.scope, key: $0.key) }
+        }
+        identity = idempotency.map { RequestIdentity($0, shape: RequestShape(of: keys)) }
     }
 
     package var scope: Scope { first.scope }

@@ -106,6 +106,9 @@ public struct MeshWriteOptions: Sendable {
     public var wait: Duration?
     /// Makes a retry return the first result instead of writing again. It has 1 to 128 bytes.
     public var idempotencyKey: String?
+    /// Whether the idempotency key alone identifies the request, so that a retry with other writes
+    /// returns a result too, instead of failing with `idempotencyMismatch`.
+    public var isIdentifiedByKey: Bool = false
     /// Marks the write in the change feed, so that a connector can skip its own writes.
     public var origin: String?
     /// Set this if an earlier attempt with the same idempotency key got no definite result. A

@@ -18,6 +18,8 @@ public struct MeshWriteResult: Sendable {
     public var counterValues: [Int64?] { receipts.map(\.value) }
     /// For each write, its receipt number; nil if it named no series.
     public var numbers: [ReceiptNumber?] { receipts.map { $0.number.map { ReceiptNumber($0) } } }
+    /// Whether an earlier attempt with the same idempotency key had made any of the writes.
+    public var isReplayed: Bool { receipts.contains(where: \.isReplayed) }
 
     /// Each write's position in its author's log; 0 if it changed nothing.
     package var sequences: [UInt64] { receipts.map { $0.dot?.sequence ?? 0 } }

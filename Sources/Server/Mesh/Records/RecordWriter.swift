@@ -71,6 +71,8 @@ package struct RecordWriter: Sendable {
         } else if case .increment = write.operation {
             throw MeshError(refusal: .missingIdempotencyKey(checked.key))
         }
+        request.writer = access.appToken.map { WriterName(of: $0) }
+        if options.isIdentifiedByKey { request.identifyByKeyAlone() }
         let requirement = try acknowledger.requirement(options, for: [part.scope])
         return PreparedWrite(request: request, requirement: requirement)
     }
@@ -120,6 +122,8 @@ package struct RecordWriter: Sendable {
             request.idempotency = try Self.idempotency(
                 key, of: access, subject: "batch \(scopes)", content: content)
         }
+        request.writer = access.appToken.map { WriterName(of: $0) }
+        if options.isIdentifiedByKey { request.identifyByKeyAlone() }
         let partStarts = parts.indices.map { parts[..<$0].reduce(0) { $0 + $1.writes.count } }
         return PreparedWrite(
             request: request,
@@ -264,18 +268,7 @@ package struct RecordWriter: Sendable {
     private func add(_ write: Write, to part: inout WriteRequest.Part, _ access: Access) throws {
         var write = write
         let namespace = part.scope.namespace
-        switch access.right(to: namespace, write.key.utf8) {
-        case .write: break
-        case .add:
-            guard case .put = write.effect else {
-                throw MeshError.denied("changing keys of \(namespace)", needs: "\(namespace):w")
-            }
-            // An add-only token may not overwrite a key. A log namespace enforces that by itself.
-            if try ScopeResolver(store: store).policy(of: namespace).merge != .log {
-                write.condition = .both(write.condition, .hasNoValue)
-            }
-        case .read, nil: throw Self.denied(namespace)
-        }
+        if let token = access.appToken { try restrict(&write, in: namespace, to: token) }
         // A server can start only so many series, and the tills share their numbers.
         if write.series != nil { try access.requireUnconfined(in: namespace, toUse: "a series") }
         if write.ttlSeconds != nil {
@@ -283,6 +276,30 @@ package struct RecordWriter: Sendable {
                 in: namespace, policy: ScopeResolver(store: store).policy(of: namespace))
         }
         part.writes.append(write)
+    }
+
+    /// Refuses a write that the token does not allow, or adds the limits of its grants.
+    private func restrict(_ write: inout Write, in namespace: String, to token: AppToken) throws {
+        let key: [UInt8] = write.key.utf8
+        let grants: [AppGrant] = token.effectiveGrants.filter { $0.covers(namespace, key) }
+        if grants.contains(where: { $0.reach == .allKeys && $0.ttlCap == nil }) { return }
+        let merge: MergeKind = try ScopeResolver(store: store).policy(of: namespace).merge
+        switch WriteAllowance(for: write, in: merge, under: grants) {
+        case .allowed(let reach, let ttlSeconds):
+            write.ttlSeconds = ttlSeconds
+            write.needsOwnership = reach == .ownKeys
+            // An add-only token may not overwrite a key. A log namespace enforces that by itself.
+            if reach == .newKeys, merge != .log {
+                write.condition = .both(write.condition, .hasNoValue)
+            }
+        case .capped(let cap):
+            let cause: String = merge.supportsExpiry ? "" : ", which a \(merge.name) cannot have"
+            throw MeshError(
+                .forbidden, "in \(namespace), the token needs a ttl of at most \(cap)\(cause)")
+        case .denied where grants.contains(where: { $0.reach != .noKeys }):
+            throw MeshError.denied("changing keys of \(namespace)", needs: "\(namespace):w")
+        case .denied: throw Self.denied(namespace)
+        }
     }
 
     private func fencingToken(_ text: String, of access: Access) throws -> FencingToken {

@@ -92,6 +92,9 @@ extension MeshWriteOptions {
             throw MeshError(
                 .idempotencyKeyNeeded, "a retry needs the Idempotency-Key of its first attempt")
         }
+        if isIdentifiedByKey {
+            throw MeshError(.idempotencyKeyNeeded, "Mesh-Idempotency needs an Idempotency-Key")
+        }
         if writes.contains(where: { $0.series != nil }) {
             throw MeshError(
                 .idempotencyKeyNeeded,

@@ -96,6 +96,12 @@ extension MeshWriteOptions {
             }
             isRetry = flag
         }
+        if let text = call.request.headers[.idempotency] {
+            guard text == "key" else {
+                throw Problem(.badIdempotencyKey, "Mesh-Idempotency must be 'key', not '\(text)'")
+            }
+            isIdentifiedByKey = true
+        }
         let ack: String? = call.request.parameter("ack")
         awaitsDelivery = ack == AckLevel.delivered.name
         if let text = ack, !awaitsDelivery {

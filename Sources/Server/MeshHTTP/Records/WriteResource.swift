@@ -78,6 +78,7 @@ final class WriteResource: Sendable {
         return submit(prepared) { [self] result in
             var headers: Fields = [:]
             headers[.warning] = warning
+            if result.isReplayed { headers[.replayed] = "true" }
             if !applied.isEmpty { headers[.preferenceApplied] = applied.joined(separator: ", ") }
             if skipsUnchanged { headers[.writeCounts] = result.counts.header }
             guard isMinimal else {
@@ -144,6 +145,7 @@ final class WriteResource: Sendable {
             guard let tag = tags.first else { return Response(status: .noContent) }
             var headers: Fields = [.eTag: "\"\(tag)\""]
             if let warning { headers[.warning] = warning }
+            if result.isReplayed { headers[.replayed] = "true" }
             return response(
                 result, tags: tags, status: isPut && result.isNewKey ? .created : .ok,
                 mayPoll: mayPoll, headers: headers)
@@ -225,6 +227,11 @@ final class WriteResource: Sendable {
     }
 }
 
+extension FieldName {
+    static let idempotency: FieldName = FieldName("Mesh-Idempotency")
+    static let replayed: FieldName = FieldName("Mesh-Replayed")
+}
+
 extension MeshWrite.Condition {
     init(ifMatch list: TagList) {
         switch list {
@@ -283,7 +290,7 @@ extension WriteResource {
             summary: "Apply several writes of one site atomically, in one or more namespaces.",
             permission: .authenticated, placement: .site, traits: [.siteInBody, .conditionsInBody],
             parameters: [
-                .site, .ack, .wait, idempotencyKey, retry, origin, fencingToken,
+                .site, .ack, .wait, idempotencyKey, idempotency, retry, origin, fencingToken,
                 .header(
                     "Prefer",
                     """
@@ -298,7 +305,8 @@ extension WriteResource {
             responses: [
                 written(200, "All writes are durable on this server.")
                     .with(headers: [WriteCounts.headerName: "The counts for `skip-unchanged`."]),
-                .status(204, "The same, for `Prefer: return=minimal`."), pending,
+                .status(204, "The same, for `Prefer: return=minimal`.").with(headers: replayHeader),
+                pending,
             ],
             handler: .inline { try $0.writes.batch($1) }),
         // A dry run has its own route, as old servers would ignore a parameter and apply the batch.
@@ -307,14 +315,14 @@ extension WriteResource {
             summary: "Check a batch without writing it. It fails as the batch would now.",
             permission: .authenticated, placement: .site,
             traits: [.siteInBody, .conditionsInBody, .unaudited],
-            parameters: [.site, .ack, .wait, idempotencyKey, origin, fencingToken],
+            parameters: [.site, .ack, .wait, idempotencyKey, idempotency, origin, fencingToken],
             body: .json(RecordSchemas.batch, limit: .batch),
             responses: [.status(204, "The batch would be accepted.")],
             handler: .inline { try $0.writes.dryRun($1) }),
     ]
 
     private static let keyParameters: [Parameter] = [
-        .site, .ack, .wait, retry,
+        .site, .ack, .wait, retry, idempotency,
         .header(
             "If-Match",
             "Write only if the key's current entity tag is one of these. `*` matches any value.",
@@ -328,6 +336,13 @@ extension WriteResource {
         "Idempotency-Key",
         "A unique ID for the request. A retry with the same ID is applied only once.",
         schema: ["type": "string", "minLength": 1, "maxLength": 128])
+    private static let idempotency: Parameter = .header(
+        "Mesh-Idempotency",
+        "`key`: the `Idempotency-Key` alone identifies the request, so another body is a replay.",
+        schema: .string(matching: "key"))
+    private static let replayHeader: [String: String] = [
+        "Mesh-Replayed": "`true` if an earlier attempt of the request was applied."
+    ]
     private static let origin: Parameter = .header(
         "Mesh-Origin", "Marks the write in the change feed.", schema: .string(matching: Syntax.name)
     )
@@ -354,6 +369,7 @@ extension WriteResource {
         202, "The write took effect, but the acknowledgement level was not reached in time.")
 
     private static func written(_ status: Int, _ description: String) -> ResponseDescription {
-        .json(status, description, schema: RecordSchemas.written)
+        ResponseDescription.json(status, description, schema: RecordSchemas.written)
+            .with(headers: replayHeader)
     }
 }
