@@ -152,7 +152,7 @@ targets += [
     storage.library("MeshStore", list(rules, basics, ["MeshContent", "MeshIdentity"])),
     storage.library("MeshSQLite", list(store, basics, ["CStatx", "MeshIdentity"], sqlite)),
     storage.library("MeshPostgres", list(store, basics, ["CLibPQ", "MeshPQ"])),
-    storage.library("MeshIndex", list(store, ["CICU", "MeshQuery"], sqlite)),
+    storage.library("MeshIndex", list(store, basics, ["CICU", "MeshQuery"], sqlite)),
     storage.library(
         "MeshContentStore", list(crypto, ["MeshContent", "MeshIdentity", "MeshStore"])),
     storage.compactLibrary(

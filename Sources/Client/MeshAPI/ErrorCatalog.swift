@@ -26,14 +26,15 @@ enum ErrorCatalog {
             "Conditions are malformed or mutually exclusive, or the route supports none."),
         .badIfMatch: badRequest("`If-Match` must be `*` or a list of entity tags."),
         .badIfNoneMatch: badRequest("`If-None-Match` must be `*` or a list of entity tags."),
-        .badIdempotencyKey: badRequest("`Idempotency-Key` must have 1 to 128 bytes."),
+        .badIdempotencyKey: badRequest(
+            "`Idempotency-Key` must have 1 to 128 bytes, and `Mesh-Idempotency` must be `key`."),
         .idempotencyKeyNeeded: badRequest(
-            "An increment, a `series` or `Mesh-Retry` needs an `Idempotency-Key`, so that a retry counts only once."
+            "An increment, a `series`, `Mesh-Retry` or `Mesh-Idempotency` needs an `Idempotency-Key`, so that a retry counts only once."
         ),
         .badFields: badRequest(
             "A value in a `fields` namespace is not a JSON object, or a field name is empty or too long."
         ),
-        .badAmount: badRequest("The increment is 0 or outside the range of a counter."),
+        .badAmount: badRequest("The increment is 0 without `holder`, or is out of range."),
         .badAck: badRequest(
             "`ack` must be `local`, `central`, `site:1` to `site:16`, or `delivered` for the records of one site."
         ),
@@ -139,7 +140,7 @@ enum ErrorCatalog {
         .preconditionFailed: Entry(
             412, "Precondition failed",
             meaning:
-                "The key's current version does not match the condition. Read it again before retrying."
+                "The key's current version does not match the condition, or the token may change only its own records. Read it again before retrying."
         ),
         .tooLarge: Entry(
             413, "Too large", meaning: "The body exceeds the size limit of the route."),

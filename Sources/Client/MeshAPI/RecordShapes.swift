@@ -251,6 +251,10 @@ public struct BatchWrite: Codable, Sendable {
     public var by: Int64?
     /// Set it to 0 to refuse a decrement that would make the counter negative.
     public var floor: Int64?
+    /// Who gets the rights of an increment: `central` or `site`.
+    public var holder: String?
+    /// How many rights an increment of 0 moves to `holder`; nil for all.
+    public var rights: Int64?
     /// The ETag that the key must have.
     public var ifMatch: String?
     /// Whether the key must have no value.
@@ -322,6 +326,8 @@ public struct WriteView: Codable, Sendable {
     public var warnings: [QueryWarning]?
     /// The client fills this from the header `Mesh-Writes` of a batch that skips unchanged puts.
     public var writes: WriteCounts?
+    /// True if an earlier attempt had applied the write, which the header `Mesh-Replayed` reports.
+    public var replayed: Bool?
 
     /// Creates a response.
     public init(

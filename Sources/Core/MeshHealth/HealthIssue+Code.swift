@@ -31,6 +31,8 @@ extension HealthIssue {
         case requestsSlow = "requests_slow"
         case restarting = "restarting"
         case tokenExpiring = "token_expiring"
+        case publicCertificateExpiring = "public_certificate_expiring"
+        case publicCertificateUnusable = "public_certificate_unusable"
         case settingsInvalid = "settings_invalid"
         case settingsNotApplied = "settings_not_applied"
         case contentBehind = "content_behind"
@@ -96,8 +98,8 @@ extension HealthIssue.Code {
     /// The metrics report these besides those that have a health code.
     package static let furtherMetrics: [Self] = [
         .lineDown, .urlFailing, .requestsRefused, .requestsSlow, .restarting, .tokenExpiring,
-        .settingsInvalid, .settingsNotApplied, .contentBehind, .contentFailed, .revoked,
-        .dataRejected,
+        .publicCertificateExpiring, .publicCertificateUnusable, .settingsInvalid,
+        .settingsNotApplied, .contentBehind, .contentFailed, .revoked, .dataRejected,
     ]
 
     var kind: Kind {

@@ -18,7 +18,7 @@ final class Resources: Sendable {
         ChannelResource.routes, ReleaseResource.routes, CallerResource.routes,
         ActivityResource.routes, TLSResource.routes, RightsResource.routes, FileResource.routes,
         ReleaseFilesResource.routes, ContentPassResource.routes, IncidentResource.routes,
-        DiscardResource.routes, TurnResource.routes,
+        StreamResource.routes, DiscardResource.routes, TurnResource.routes,
         PairingResource.routes, InquiryResource.routes, BundleResource.routes,
     ]
 

@@ -2,6 +2,7 @@
 
 internal import CSQLite
 internal import Glibc
+internal import MeshBasics
 internal import MeshCrypto
 internal import MeshQuery
 
@@ -28,6 +29,7 @@ final class SQLSandbox {
 
     private var connection: OpaquePointer?
     private let deadline: UInt64
+    private var steps: Int = 0
     private let initialMemory = sqlite3_memory_used()
     /// The namespaces that may be read, by the root pages of their tables and indexes.
     private var rootPages: [Int64: String] = [:]
@@ -112,7 +114,10 @@ final class SQLSandbox {
             connection, Self.stepsPerCheck, { SQLSandbox.shouldInterrupt($0) }, context)
     }
 
-    deinit { sqlite3_close_v2(connection) }
+    deinit {
+        sqlite3_close_v2(connection)
+        ReadMeter.count(steps: steps)
+    }
 
     // MARK: Views
 
@@ -266,6 +271,7 @@ final class SQLSandbox {
     private static func shouldInterrupt(_ context: UnsafeMutableRawPointer?) -> Int32 {
         guard let context else { return 1 }
         let sandbox = Unmanaged<SQLSandbox>.fromOpaque(context).takeUnretainedValue()
+        sandbox.steps += Int(stepsPerCheck)
         let isOverMemory = sqlite3_memory_used() - sandbox.initialMemory > memoryMax
         return isOverMemory || clock > sandbox.deadline ? 1 : 0
     }

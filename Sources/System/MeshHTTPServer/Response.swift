@@ -75,6 +75,16 @@ package struct ResponseWriter: Sendable {
         return writer
     }
 
+    /// Returns a writer that calls `pause` before each part.
+    package func waiting(for pause: @escaping @Sendable () async -> Void) -> ResponseWriter {
+        var writer = ResponseWriter { [sink] piece in
+            await pause()
+            try await sink(piece)
+        }
+        writer.connection = connection
+        return writer
+    }
+
     /// Returns once the kernel has the bytes, so a slow client applies backpressure.
     package func write(_ buffer: ByteBuffer) async throws { try await sink(buffer) }
 }

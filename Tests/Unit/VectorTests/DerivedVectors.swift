@@ -195,6 +195,17 @@ enum FeedVectors {
         #expect(try !record("automatic-ignored").isExpiry)
     }
 
+    @Test func `name a writer in extension 141 and the keys of a request in 142`() throws {
+        let menu = Scope(namespace: "menu", audience: .all)
+        let tea = try RecordKey("tea")
+        let soup = try RecordKey("soup")
+        let shape = RequestShape(of: [(scope: menu, key: tea), (scope: menu, key: soup)])
+        #expect(try record("writer").writer == "door/ann")
+        #expect(try record("writer-ignored").writer == nil)
+        #expect(RequestShape(try record("shape").extensions) == shape)
+        #expect(RequestShape(try record("shape-ignored").extensions) == nil)
+    }
+
     @Test func `treat a malformed record extension as absent`() throws {
         #expect(RequestInfo(try record("request-ignored").extensions) == nil)
         #expect(RequestFingerprint(try record("fingerprint-ignored").extensions) == nil)

@@ -21,9 +21,13 @@ struct CellWriter {
             by: increment, of: author, liveCells: view.active.cellsWithAuthors,
             hasAllCells: !missingRecords.mayAffect(counter.scope))
         // Before spending or giving rights, record the rights inherited from absent servers.
-        if increment.amount <= 0, succession.count > 0 {
+        if increment.amount <= 0, succession.count > 0 || succession.usesReserves {
             let rights = CounterRights(view.cells, succession: succession)
             cell.claim(rights.inherited(by: author.node), in: author.generation)
+            // The centre takes what its other rights do not cover from what it has set aside.
+            // Bounded: both amounts are below 2^53 in magnitude, so the result fits in 64 bits.
+            let missing: Int64 = -increment.amount - max(0, rights.of(author.node))
+            cell.claim(rights.drawing(missing, by: author.node), in: author.generation)
         }
         return cell
     }

@@ -3,43 +3,16 @@
 internal import MeshCore
 internal import MeshReplication
 
-/// Decides whether this node may apply an increment. See the article `CounterFormat`.
-///
-/// Each node totals its increments in its own record, called a cell. A decrement *with a floor*
-/// must not take the counter below zero. It may therefore subtract only this node's *rights*: the
-/// part of the counter's value that is reserved for this node.
+/// Checks that an increment fits into a counter, and into the record in which this node totals its
+/// increments (its *cell*). See the article `CounterFormat`.
 struct CounterLimits {
     let author: Author
-    let succession: RightsSuccession
 
     static func check(amount: Int64) throws(WriteRefusal) {
         let limit: Int64 = CounterSpecification.amountMax
         guard amount != 0, (-limit...limit).contains(amount) else {
             throw .amount("an increment must be a non-zero integer from -\(limit) to \(limit)")
         }
-    }
-
-    /// Throws if a decrement, together with the request's earlier ones, exceeds this node's rights.
-    func checkFloor(
-        for amount: Int64, of counter: KeyName, view: CounterView, after planned: PlannedKey
-    ) throws(WriteRefusal) {
-        if amount >= 0 { return }
-        let value: Int64 = view.value
-        let rights = CounterRights(view.cells, succession: succession)
-        // The value caps the rights, because other nodes may have subtracted without a floor.
-        let available: Int64 = max(0, min(rights.of(author.node), value))
-        // Bounded: both amounts are below 2^53 in magnitude, so the result fits in 64 bits.
-        let wanted: Int64 = -amount - planned.added.amount
-        guard available < wanted else { return }
-        let ownID = CounterCell.Transfer.shortID(of: author.node)
-        let lacking: Int64 = min(wanted - available, CounterSpecification.amountMax)
-        // If the whole counter is too low, the write fails anyway, so no peer is asked for rights.
-        let holders: [CounterRights.Holder] =
-            value < wanted ? [] : rights.holders.filter { $0.shortID != ownID }
-        throw .floor(
-            FloorShortage(
-                missingRights: RightsMessage(counter.scope, counter.key, amount: lacking),
-                value: value, ownRights: available, holders: holders))
     }
 
     /// Adds an amount to the planned state of a counter, unless the counter would overflow.

@@ -251,8 +251,7 @@ struct RequestWriter {
             // `cell` is this server's subtotal of the counter. An addition creates rights to
             // subtract, and the cell records any transfer of these rights to other servers. If the
             // transfers do not fit in the cell, this server keeps the rights until a peer asks.
-            let transfers = plan.spread(for: key).transfers(of: increment.amount, key: key)
-            if !transfers.isEmpty { cell = cell.giving(transfers) ?? cell }
+            cell = plan.shift(of: increment.amount, for: key).applied(to: cell) ?? cell
             let decrementHasFloor: Bool? =
                 if case .increment(..<0, let floor) = target.effect { floor } else { nil }
             cellWriter.append(

@@ -49,7 +49,13 @@ struct RightsTransfer {
         else { return work.counts.transfersRefused += 1 }
         let ownNode: NodeID = writer.author.current.node
         let (rights, spendable) = balance(of: counter, at: ownNode, in: work)
-        guard spendable > 0 else { return work.counts.transfersRefused += 1 }
+        guard spendable > 0 else {
+            guard let shift = passingReserve(for: request, of: rights, from: ownNode, in: work)
+            else { return work.counts.transfersRefused += 1 }
+            return write(
+                shift, of: counter, under: policy.id, with: &writer, in: &work,
+                followUps: &followUps)
+        }
         // A receiver outside the counter's site, such as the centre, gets only what it asks for.
         // The site could not get surplus rights back while it is offline.
         let granted: Int64 =
@@ -63,8 +69,21 @@ struct RightsTransfer {
         let transfer = CounterCell.Transfer(
             to: CounterCell.Transfer.shortID(of: request.receiver), amount: amount)
         write(
-            [transfer], of: counter, under: policy.id, with: &writer, in: &work,
-            followUps: &followUps)
+            RightsShift(giving: [transfer]), of: counter, under: policy.id, with: &writer,
+            in: &work, followUps: &followUps)
+    }
+
+    /// Only another central server gets rights that are set aside, and they stay set aside there.
+    private func passingReserve(
+        for request: RightsRequest, of rights: CounterRights, from node: NodeID, in work: Workspace
+    ) -> RightsShift? {
+        let amount: Int64 = min(request.message.amount, rights.of(node, in: .reserved))
+        let certificates: [Certificate] = work.certificates(of: request.receiver)
+        guard amount > 0, certificates.contains(where: { $0.ticket.isCentral }) else { return nil }
+        let reserve: UInt64 = RightsReserve.account(of: request.receiver)
+        return RightsShift(
+            claiming: rights.drawing(amount, by: node),
+            giving: [CounterCell.Transfer(to: reserve, amount: amount)])
     }
 
     /// Gives rights to the servers of the counter's site, as `RightsSpread.rebalancing` decides.
@@ -78,8 +97,8 @@ struct RightsTransfer {
             .rebalancing(spendable, of: rights, key: counter.key)
         if transfers.isEmpty { return }
         write(
-            transfers, of: counter, under: policy.id, with: &writer, in: &work,
-            followUps: &followUps)
+            RightsShift(giving: transfers), of: counter, under: policy.id, with: &writer,
+            in: &work, followUps: &followUps)
     }
 
     /// Whether the policy lets both the receiver and the peer that delivered the request write the
@@ -110,7 +129,7 @@ struct RightsTransfer {
     }
 
     private func write(
-        _ transfers: [CounterCell.Transfer], of counter: KeyName, under policy: PolicyID,
+        _ shift: RightsShift, of counter: KeyName, under policy: PolicyID,
         with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
     ) {
         let scope: Scope = counter.scope
@@ -124,7 +143,7 @@ struct RightsTransfer {
             of: counter, adding: zeroIncrement, succession: directory.succession(in: scope),
             by: writer.author.current, in: work)
         // Peers refuse a cell that is over its limits, which would block this log for good.
-        guard let cell = next.giving(transfers), cell.isValid else {
+        guard let cell = shift.applied(to: next), cell.isValid else {
             return work.counts.transfersRefused += 1
         }
         let spareBytes: Int = 64

@@ -18,11 +18,15 @@ struct WritePlan {
     var succession: RightsSuccession = RightsSuccession()
     var spread: RightsSpread = RightsSpread()
     var decremented: Set<RecordKey> = []
+    /// The moves of the increments that name a holder.
+    var shifts: [RecordKey: RightsShift] = [:]
 
-    /// How to distribute the rights that an addition creates. They stay at this server if the same
-    /// request also subtracts from the counter.
-    func spread(for key: RecordKey) -> RightsSpread {
-        decremented.contains(key) ? RightsSpread() : spread
+    /// Where an increment's rights go. Without a holder, those of an addition are spread, unless
+    /// the same request also subtracts from the counter.
+    func shift(of amount: Int64, for key: RecordKey) -> RightsShift {
+        if let shift = shifts[key] { return shift }
+        return RightsShift(
+            giving: decremented.contains(key) ? [] : spread.transfers(of: amount, key: key))
     }
 
     var byteCountWithFingerprints: Int {
@@ -105,6 +109,8 @@ struct PlannedKey {
     var added: (amount: Int64, count: Int) = (0, 0)
     /// An upper bound of the size of this node's cell.
     var cellBytes: Int = 0
+    /// Set if the write names a holder for the counter's rights.
+    var shift: RightsShift?
     /// Nil unless the namespace merges JSON objects field by field.
     var fields: FieldDraft?
 

@@ -13,6 +13,7 @@ struct WritePlanner {
     private let merge: MergeKind
     private let replays: ReplayLookup
     private let counterLimits: CounterLimits
+    private let rightsCheck: RightsCheck
     /// Who inherits the rights of former servers.
     private let succession: RightsSuccession
     /// Which servers receive the rights that an addition creates.
@@ -28,7 +29,8 @@ struct WritePlanner {
     ) {
         (self.author, self.merge, self.replays) = (author, merge, replays)
         (self.succession, self.spread) = (succession, spread)
-        counterLimits = CounterLimits(author: author, succession: succession)
+        counterLimits = CounterLimits(author: author)
+        rightsCheck = RightsCheck(author: author, succession: succession, spread: spread)
     }
 
     /// Plans the writes in order, each against the state that the earlier ones will leave.
@@ -54,6 +56,7 @@ struct WritePlanner {
             if case .increment(let increment) = step, increment.value.amount < 0 {
                 plan.decremented.insert(write.key)
             }
+            if let shift = key.shift { plan.shifts[write.key] = shift }
             let records: Int = step.recordCount
             if records > 0 {
                 plan.recordCount += records
@@ -124,14 +127,13 @@ struct WritePlanner {
         where shortage.laterNeeds.count < RightsSearch.laterNeedsMax
             && seen.insert(write.key).inserted
         {
-            guard case .increment(let amount, let hasFloor) = write.effect, hasFloor
-            else { continue }
+            guard case .increment(let amount, _) = write.effect else { continue }
             let name = KeyName(scope: part.scope, key: write.key)
             let view: CounterView = work.counter(name, writer: author.generation)
             do throws(WriteRefusal) {
-                try CounterLimits.check(amount: amount)
-                try counterLimits.checkFloor(
-                    for: amount, of: name, view: view, after: state(of: name, in: work))
+                if amount != 0 { try CounterLimits.check(amount: amount) }
+                var key: PlannedKey = state(of: name, in: work)
+                try rightsCheck.check(write, of: name, view: view, planned: &key)
             } catch {
                 // Any other refusal is reported when its write has its turn.
                 guard case .floor(let other) = error else { continue }
@@ -167,10 +169,11 @@ struct WritePlanner {
                 }
             }
             key.cellBytes += spread.receiverCount * CounterCell.Transfer.bytesMax
-            if succession.count > 0 {
+            if succession.count > 0 || succession.usesReserves {
                 let view: CounterView = work.counter(name, writer: author.generation)
                 let rights = CounterRights(view.cells, succession: succession)
-                key.cellBytes += RightsClaim.bytesMax(for: rights.inherited(by: author.node).count)
+                let sources = rights.inherited(by: author.node) + rights.reserves
+                key.cellBytes += RightsClaim.bytesMax(for: sources.count)
             }
             key.contextCount = 0
         case .fields:
@@ -197,8 +200,8 @@ struct WritePlanner {
                 "\(scope.namespace) is a \(merge.name) namespace; only the entries of a log take receipt numbers"
             )
         }
-        if case .increment(let amount, let hasFloor) = write.effect {
-            try CounterLimits.check(amount: amount)
+        if case .increment(let amount, _) = write.effect {
+            if amount != 0 || write.move == nil { try CounterLimits.check(amount: amount) }
             guard let increment = part.increment(at: index) else {
                 throw .missingIdempotencyKey(write.key)
             }
@@ -210,9 +213,7 @@ struct WritePlanner {
                 return .replayedIncrement(increment)
             }
             try checkCondition(of: write, on: key, in: scope)
-            if hasFloor {
-                try counterLimits.checkFloor(for: amount, of: name, view: view, after: key)
-            }
+            try rightsCheck.check(write, of: name, view: view, planned: &key)
             try counterLimits.add(amount, to: &key, named: write.key, view: view)
             return .increment(increment)
         }

@@ -87,11 +87,13 @@ package struct FloorShortage: Hashable, Sendable {
     /// The rights that later writes of the request lack.
     package var laterNeeds: [RightsSearch.Need] = []
     package var batchIndex: Int?
+    /// Explains a `value` that is only the part which is, or is not, set aside for the centre.
+    var remark: String = ""
 }
 
 extension FloorShortage: CustomStringConvertible {
     package var description: String {
-        let left = "'\(missingRights.key)' has \(value) left"
+        let left = "'\(missingRights.key)' has \(value) left\(remark)"
         return holders.isEmpty
             ? left
             : left

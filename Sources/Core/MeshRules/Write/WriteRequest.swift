@@ -14,6 +14,8 @@ package struct Write: Sendable {
     package var isExpiry: Bool = false
     /// Asks for the entry to be numbered consecutively within this series, as for sales receipts.
     package var series: String?
+    /// Who gets the rights of an increment, which may then be 0.
+    package var move: RightsMove?
     /// Whether it is refused unless the request's `writer` wrote every live value of the key.
     package var needsOwnership: Bool = false
 

@@ -36,6 +36,8 @@ extension HealthText {
         case .requestsSlow: ("\(subject) takes seconds to answer \(requests)", "check the load on its host, and its disk with 'iostat -x' and smartctl")
         case .restarting: ("\(subject) keeps restarting: it crashed or was killed three times\(span(" in "))", "check its memory limit and power supply, and run 'journalctl -u holdfast' on it")
         case .tokenExpiring: ("the token\(text(.token, " ")), which clients of \(subject) use, expires\(span(" in "))\(tokensDue)", "\(extensionAdvice)")
+        case .publicCertificateExpiring: ("the public certificate of \(subject) expires\(span(" in "))", "renew it with its authority, then at the centre run: meshctl site public-certificate")
+        case .publicCertificateUnusable: ("\(subject) cannot use the public certificate of its site\(reason)", "at the centre, send a valid one again with: meshctl site public-certificate")
         case .settingsInvalid: ("\(subject) would not start with the settings on its disk\(reason)", "run 'meshd --check' on it, and correct that before it restarts")
         case .settingsNotApplied: ("\(subject) has not applied its declared settings\(reason)", "correct the fleet file, and run 'meshctl fleet apply'")
         case .contentBehind where isUpgrade: ("\(subject) has not installed the upgrade\(reason)", "run: meshctl upgrade status")

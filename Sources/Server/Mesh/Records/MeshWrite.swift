@@ -32,6 +32,10 @@ public struct MeshWrite: Sendable {
     public var ttl: Duration?
     /// Gives a put to a log the next receipt number of this series. It needs an idempotency key.
     public var series: String?
+    /// The name of the `Holder` that gets an increment's rights, not yet validated.
+    package var holder: String?
+    /// How many rights an increment of 0 moves; nil for all.
+    package var rights: Int64?
     /// Set by an adapter that has already parsed the body as JSON, to avoid a second pass.
     package var isParsedJSON = false
     /// Set by `MeshNode.put`, which has always accepted keys with percent escapes.

@@ -269,6 +269,7 @@ package struct RecordWriter: Sendable {
         var write = write
         let namespace = part.scope.namespace
         if let token = access.appToken { try restrict(&write, in: namespace, to: token) }
+        if write.move != nil { try access.requireMovingRights(in: part.scope, at: store) }
         // A server can start only so many series, and the tills share their numbers.
         if write.series != nil { try access.requireUnconfined(in: namespace, toUse: "a series") }
         if write.ttlSeconds != nil {

@@ -28,6 +28,7 @@ extension MeshWrite {
     func validated() throws -> Write {
         let series: String? = try validatedSeries()
         let ttlSeconds: UInt32? = try TimeToLive.seconds(of: self)
+        let move: RightsMove? = try validatedMove()
         try refuseFileRecords()
         let effect: Write.Effect
         switch operation {
@@ -42,12 +43,14 @@ extension MeshWrite {
         let name = allowsAmbiguousKey ? try RecordKey(validating: key) : try .unambiguous(key)
         var write = Write(effect, name, condition: condition)
         write.series = series
+        write.move = move
         write.ttlSeconds = ttlSeconds
         return write
     }
 
     var fingerprint: (verb: String, content: [UInt8]) {
-        let (verb, content) = operation.fingerprint
+        let (method, content) = operation.fingerprint
+        let verb: String = method + moveFingerprint
         // Invalid durations, which may not fit an integer, are refused anyway.
         guard let seconds = try? TimeToLive.seconds(of: self) else { return (verb, content) }
         return ("\(verb);ttl=\(seconds)", content)

@@ -30,6 +30,8 @@ export const WORDS = {
   requests_slow: ["warn", "% responds slowly"],
   restarting: ["bad", "% keeps restarting", "Check its power cable, then call support."],
   token_expiring: ["warn", "Tills will soon lose access to %", "Ask support to extend the token."],
+  public_certificate_expiring: ["warn", "Guests will soon get a warning from %", "Ask support to renew the public certificate."],
+  public_certificate_unusable: ["bad", "Guests get a warning from %", "Ask support to install the public certificate again."],
   settings_invalid: ["warn", "% would not start again", "Keep it on, and call support."],
   settings_not_applied: ["warn", "% could not use its new settings", "It keeps working. Tell support."],
   content_behind: ["warn", "% may show outdated content", "Check its connection. If this stays, call support."],

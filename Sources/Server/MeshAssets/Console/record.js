@@ -64,7 +64,7 @@ async function load(address) {
     readOnly: whyReadOnly(policy, key || undefined),
     /** @type {import("./field-inputs.js").Schema | undefined} */
     schema: schema,
-    /** @type {{server: string, rights: number, reachable?: boolean}[]} */
+    /** @type {{server: string, rights: number, reachable?: boolean, set_aside?: boolean}[]} */
     holders: rights?.holders ?? [],
     /** @param {Version} version */
     origin(version) {

@@ -12,7 +12,7 @@ extension Access {
     /// The resources under `/v1` that are open to them. A new one is closed until it is listed.
     private static let guestResources: Set<String> = [
         "records", "batch", "files", "query", "statements", "changes", "schemas", "namespaces",
-        "whoami", "session", "tokens", "openapi.json",
+        "whoami", "session", "tokens", "openapi.json", "streams",
     ]
     private static let delegatedResources: Set<String> = guestResources.union(["acknowledgements"])
 

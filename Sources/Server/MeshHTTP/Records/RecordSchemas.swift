@@ -140,9 +140,10 @@ enum RecordSchemas {
                 batchWrite(["op": .constant("delete")], required: []),
                 batchWrite(
                     [
-                        "op": .constant("increment"), "by": amount,
+                        "op": .constant("increment"), "by": amount, "holder": holder,
+                        "rights": rights,
                         "floor": ["type": ["integer", "null"], "minimum": 0, "maximum": 0],
-                    ], required: ["by"]),
+                    ], required: ["by"], not: invalidMove),
                 batchWrite(
                     ["op": .constant("patch"), "value": fields, "ttl": ttl], required: ["value"]),
             ]
@@ -178,8 +179,19 @@ enum RecordSchemas {
             "const": 0,
             "description": "Reject the increment if it could take the counter below this value.",
         ]
-        return .namedObject(
-            "Increment", ["by": amount, "floor": floor], required: ["by"], isClosed: true)
+        let members: [String: Schema] = [
+            "by": amount, "floor": floor, "holder": holder, "rights": rights,
+        ]
+        return .named(
+            "Increment", .object(members, required: ["by"], isClosed: true, not: invalidMove))
+    }()
+
+    private static let invalidMove: Schema = {
+        let zero: Schema = ["const": 0]
+        let unnamed: Schema = ["properties": ["by": zero], "not": ["required": ["holder"]]]
+        let decrement: Schema = ["properties": ["by": ["maximum": -1]], "required": ["holder"]]
+        let twoAmounts: Schema = ["properties": ["by": ["not": zero]], "required": ["rights"]]
+        return ["anyOf": [unnamed, decrement, twoAmounts]]
     }()
 
     private static let ttl: Schema = [
@@ -189,8 +201,18 @@ enum RecordSchemas {
 
     private static let amount: Schema = [
         "type": "integer", "minimum": .integer(-Int(CounterSpecification.amountMax)),
-        "maximum": .integer(Int(CounterSpecification.amountMax)), "not": ["const": 0],
-        "description": "The amount to add. It must not be 0.",
+        "maximum": .integer(Int(CounterSpecification.amountMax)),
+        "description": "The amount to add. It may be 0 only with `holder`.",
+    ]
+
+    private static let holder: Schema = [
+        "type": "string", "enum": ["central", "site"],
+        "description": "Who gets the rights to subtract. Only a central server takes it.",
+    ]
+
+    private static let rights: Schema = [
+        "type": "integer", "minimum": 1, "maximum": .integer(Int(CounterSpecification.amountMax)),
+        "description": "How many rights an increment of 0 moves to `holder`. The default is all.",
     ]
 
     private static func put(_ name: String, _ value: Schema) -> Schema {
@@ -211,7 +233,9 @@ enum RecordSchemas {
     }
 
     /// One write of a batch, which has at most one condition.
-    private static func batchWrite(_ members: [String: Schema], required: [String]) -> Schema {
+    private static func batchWrite(
+        _ members: [String: Schema], required: [String], not excluded: Schema? = nil
+    ) -> Schema {
         let common: [String: Schema] = [
             "key": key,
             "namespace": [
@@ -224,8 +248,10 @@ enum RecordSchemas {
             "properties": ["if_match": .anyText, "if_absent": ["const": true]],
             "required": ["if_match", "if_absent"],
         ]
+        var invalid: Schema = bothConditions
+        if let excluded { invalid = ["anyOf": [bothConditions, excluded]] }
         return .object(
             common.merging(members) { $1 }, required: ["op", "key"] + required, isClosed: true,
-            not: bothConditions)
+            not: invalid)
     }
 }

@@ -52,10 +52,14 @@ final class WriteResource: Sendable {
         var json = try StrictJSON(call.request.body)
         var members = try json.beginObject()
         var (amount, floor): (Int64?, Int64?)
+        var holder: String?
+        var rights: Int64?
         while let name = try json.nextMember(&members) {
             switch name {
             case "by": amount = try json.integer()
             case "floor": floor = try json.integer()
+            case "holder": holder = try json.text()
+            case "rights": rights = try json.integer()
             default: throw json.failure("unknown member '\(name)'")
             }
         }
@@ -64,7 +68,11 @@ final class WriteResource: Sendable {
         guard floor ?? 0 == 0 else {
             throw Problem(.badJSON, "'floor' must be 0; to keep a reserve, use a second counter")
         }
-        return try write(.increment(amount, hasFloor: floor != nil), call)
+        var write: MeshWrite = try parse(.increment(amount, hasFloor: floor != nil), call)
+        write.holder = holder
+        write.rights = rights
+        let prepared = try writer.prepare(write, try MeshWriteOptions(call), as: call.access)
+        return submit(prepared, respond: try responder(to: call))
     }
 
     func batch(_ call: Call) throws -> HandlerResult {

@@ -3,6 +3,7 @@
 internal import CSQLite
 internal import Dispatch
 internal import Glibc
+internal import MeshBasics
 internal import MeshSQL
 
 /// Counts the instructions that SQLite runs for a query, and enforces the query's time limit.
@@ -47,6 +48,7 @@ final class StepMeter {
             }, meter.toOpaque())
         defer {
             sqlite3_progress_handler(db.handle, 0, nil, nil)
+            ReadMeter.count(steps: meter.takeUnretainedValue().steps)
             if meter.takeRetainedValue().steps > cachedStepsMax { db.releaseMemory() }
         }
         return try body(meter.takeUnretainedValue())
