@@ -34,6 +34,7 @@ TIMED = {
     "growth": "tools/bench speed growth --seconds 4",
     "growth-restarts": "tools/bench speed restarts --seconds 4",
     **{name: f"tools/bench {name}" for name in PLAIN},
+    "crowd": "tools/bench crowd",
     "snapshot": "tools/bench snapshot",
     "import": "tools/bench import csv xlsx",
     "content": "tools/bench content",

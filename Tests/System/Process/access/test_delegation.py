@@ -86,6 +86,15 @@ def test_a_guest_orders_at_either_server_and_sees_no_other(site):
     assert [text in feed for text in ("soup", ann["name"], bob["name"])] == [True, True, False]
 
 
+def test_a_guest_keeps_its_name_at_the_other_server_after_its_token_expires(site):
+    door = create(site, "foyer", *INVITATION)
+    noon = delegate(site[0], door, ttl="1s")
+    eventually(lambda: send(site[1], noon).status == HTTPStatus.UNAUTHORIZED, "the token to expire")
+    evening = delegate(site[1], door, previous=noon["secret"])
+    assert (evening["name"], evening["allow"]) == (noon["name"], noon["allow"])
+    assert send(site[0], evening).status == HTTPStatus.OK
+
+
 def test_a_revocation_reaches_open_connections_and_feeds(site):
     parent = create(site, "revoked", "_delegate:w", "menu:r")
     child = delegate(site[0], parent, ttl="1h")
@@ -150,6 +159,8 @@ def test_bad_requests_name_their_cause(site):
         *(({"name": name}, "ASCII letters") for name in ("", "a/b", "{name}")),
         *(({"ttl": ttl}, "ttl") for ttl in ("0s", "25h", "2", 2)),
         *(({member: value}, "of 1 to") for member in ("rate", "max_bytes") for value in (0, -1, 2**63 - 1)),
+        ({"previous": "d-aaaa"}, "not a delegated token"),
+        ({"previous": delegate(site[0], parent)["secret"], "name": "ann"}, "omit one"),
         ({"days": 1}, "unknown member"),
     ]:
         assert words in send(site[0], parent, f"POST {ISSUE}", body).json()["detail"], body
