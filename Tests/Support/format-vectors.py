@@ -236,6 +236,7 @@ def write_record_extensions() -> None:
         return record({tag: extension}, b"", cell)
 
     fingerprint = digest(b"PUT menu@all soup\0hot")[:8]
+    shape = digest(b"menu@all soup\0menu@all tea\0")[:8]
     original, overruled = AUTHOR + u64(5) + u64(TIMESTAMP), OTHER_AUTHOR + u64(6) + u64(TIMESTAMP + 1)
     cancellation = u64(prefix64(OTHER_NODE)) + u64(9) + varint(300) + svarint(-2)
     claim = u64(7) + u64(prefix64(OTHER_NODE))
@@ -253,6 +254,8 @@ def write_record_extensions() -> None:
         ("origin", "Tag 133: written by the connector `erp`.", record({133: b"erp"})),
         ("lifetime", "Tag 136: a time to live of 90 s.", record({136: pack("<IQ", 90, TIMESTAMP)})),
         ("automatic", "Tag 137: the tombstone of an expired key.", b"\2" + record({137: b""}, b"", b"")[1:]),
+        ("writer", "Tag 141: written by the token `ann`, delegated by `door`.", record({141: b"door/ann"})),
+        ("shape", "Tag 142: a key-only request for `tea` and `soup` in menu@all.", record({142: shape})),
     ):
         write("record", f"{name}-ok", comment, data)
     for name, fault, data in (
@@ -265,6 +268,8 @@ def write_record_extensions() -> None:
         ("origin", "The origin is not a name.", record({133: b"e p"})),
         ("lifetime", "A time to live of 0 s.", record({136: pack("<IQ", 0, TIMESTAMP)})),
         ("automatic", "The mark is not empty.", b"\2" + record({137: b"\1"}, b"", b"")[1:]),
+        ("writer", "The writer has three names.", record({141: b"a/b/c"})),
+        ("shape", "The shape has nine bytes.", record({142: shape + b"\0"})),
     ):
         write("record", f"{name}-ignored-ok", f"{fault} The record is valid, and the extension counts as absent.", data)
 
