@@ -82,7 +82,8 @@ class Restaurant(unittest.TestCase):
         cls.centre.start()
         environment = {"PATH": str(cls.sandbox.programs), "MESH_DATA": str(cls.centre.data)}
         cls.sandbox.run("/bin/sh", "-ec", CODE["sh"], env=environment)
-        (cls.sandbox.path / "recipe.mjs").write_text(CODE["js"])
+        client = (TOP / "Sources/Client/JavaScript/node/index.js").as_uri()
+        (cls.sandbox.path / "recipe.mjs").write_text(CODE["js"].replace("holdfast-client", client))
         cls.start(cls.a, cls.b)
         staff, web = ((cls.sandbox.path / f"{name}.token").read_text().strip() for name in ("staff", "web"))
         cls.ann, cls.bob = cls.device(cls.a, staff, "ann"), cls.device(cls.b, staff, "bob")

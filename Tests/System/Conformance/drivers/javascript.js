@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
-/* global console, process */
+/* global AbortController, console, process, setTimeout */
 import { readFile, writeFile } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
-import { fileQueue, OutcomeUnknown, Refused, Site, Unavailable } from 'holdfast-client';
+import { fileQueue, LeaseLost, OutcomeUnknown, Refused, Site, Unavailable } from 'holdfast-client';
 
 let site;
 const print = message => console.log(JSON.stringify(message));
@@ -30,6 +30,29 @@ async function follow({ id, namespace, since }) {
   for await (const { checkpoint, key, deleted = false } of site.changes(namespace, { since })) {
     print(checkpoint ? { id, checkpoint } : { id, key, deleted });
   }
+}
+
+const sleep = milliseconds => new Promise(resolve => setTimeout(resolve, milliseconds));
+
+const tokenFunction = tokens => async () => {
+  print({ id: 'token' });
+  await sleep(100);
+  return tokens.length > 1 ? tokens.shift() : tokens[0];
+};
+
+/** The function that stops each lease and consumer. */
+const stoppers = new Map();
+
+function startService(id, run) {
+  const controller = new AbortController();
+  const ended = run(controller.signal).catch(error => {
+    if (error instanceof LeaseLost) print({ id, lost: true });
+    else if (!controller.signal.aborted) print({ id, ...describe(error) });
+  });
+  stoppers.set(id, () => {
+    controller.abort();
+    return ended;
+  });
 }
 
 const camelCase = name => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
@@ -60,9 +83,10 @@ const operations = {
     const method = adapters[camelCase(call)] ?? site[camelCase(call)].bind(site);
     return method(...Object.values(request), Object.fromEntries(renamed));
   },
-  open({ servers, token, patience_ms: patience, timeout_ms: timeout, queue }) {
+  open({ servers, token, tokens, patience_ms: patience, timeout_ms: timeout, queue }) {
     // By default, a page is lenient and has a queue.
     const options = { strict: true, queue: queue ? fileQueue(queue) : false };
+    if (tokens) token = tokenFunction(tokens);
     site = new Site({ servers, token, patience, timeout, ...options });
   },
   get: ({ namespace, key }) => site.get(namespace, key),
@@ -87,6 +111,23 @@ const operations = {
     const onerror = error => print({ id, ...describe(error) });
     site.liveQuery(namespace, queryOf(query), show, { onerror });
   },
+  lease({ id, name, majority }) {
+    const work = ({ fence, signal }) => {
+      print({ id, fence });
+      return new Promise(resolve => signal.addEventListener('abort', resolve));
+    };
+    startService(id, signal => site.lease(name, work, { majority, signal }));
+  },
+  consume({ id, name, namespace, ...options }) {
+    const handler = async ({ key, writer, repeat, fence, value }) => {
+      print({ id, key, writer, repeat, fence });
+      if (value?.sleep_ms) await sleep(value.sleep_ms);
+      if (value?.fail) throw new Error(value.fail);
+      return value?.writes;
+    };
+    startService(id, signal => site.consume(name, namespace, handler, { ...options, signal }));
+  },
+  stop: ({ id }) => stoppers.get(id)(),
   flush: () => site.flush(),
 };
 

@@ -28,7 +28,9 @@ HEADERS = {
     "Mesh-Misspelt": "1",
 }
 # These only read, although they are posted.
-POSTED_READS = {"/v1/query/{namespace}", "/v1/sql", "/v1/changes", "/v1/changes/backlog", "/v1/tokens/delegated"}
+POSTED_READS = {
+    f"/v1/{path}" for path in ("query/{namespace}", "sql", "changes", "changes/backlog", "streams", "tokens/delegated")
+}
 # Values for the members that a body needs before the server looks at its namespace and site.
 MEMBERS = {
     "by": 1,
