@@ -1,0 +1,95 @@
+# SPDX-License-Identifier: Apache-2.0
+"""With `Mesh-Idempotency: key`, attempts that differ count once, and every replay says that it is one."""
+
+import json
+
+import pytest
+from harness import eventually, old_programs
+
+from ..tooling.node import problem
+
+ONCE = {"Idempotency-Key": "pricing/1", "Mesh-Idempotency": "key"}
+PATCH = {"Content-Type": "application/merge-patch+json"}
+
+
+def test_a_replay_is_marked_on_every_route(server):
+    server.namespace("cards", "fields")
+    server.namespace("stock", "counter")
+    writes = {"namespace": "menu", "writes": [{"op": "put", "key": "batch", "value": 1}]}
+    for number, (method, path, body, headers) in enumerate(
+        [
+            ("PUT", "menu/replay", "x", {}),
+            ("DELETE", "menu/replay", None, {}),
+            ("PATCH", "cards/replay", {"a": 1}, PATCH),
+            ("POST", "stock/replay/increment", {"by": 1}, {}),
+            ("PUT", "/v1/files/menu/file", "x", {}),
+            ("POST", "/v1/batch", writes, {}),
+            ("POST", "/v1/batch", writes, {"Prefer": "return=minimal"}),
+        ]
+    ):
+        attempts = [server.http(method, path, body, {"Idempotency-Key": str(number), **headers}) for _ in range(2)]
+        assert [attempt.headers["Mesh-Replayed"] for attempt in attempts] == [None, "true"], (method, path)
+
+
+def test_another_body_is_a_replay_only_with_the_header(server):
+    assert server.put("menu/once", "first", ONCE).status == 201
+    assert server.put("menu/once", "second", ONCE).headers["Mesh-Replayed"] == "true"
+    assert problem(server.put("menu/once", "third", {"Idempotency-Key": "pricing/1"})) == (422, "idempotency_mismatch")
+    assert server.get("menu/once").body == b"first"
+    assert problem(server.put("menu/once", "x", ONCE | {"Mesh-Idempotency": "body"})) == (400, "bad_idempotency_key")
+    assert problem(server.put("menu/once", "x", {"Mesh-Idempotency": "key"})) == (400, "idempotency_key_needed")
+
+
+def sell_on_both_sides(centre):
+    """Two servers of a site price one order differently, each while it runs alone. Then they meet."""
+    centre.namespace("sales", "log", "site", "site")
+    centre.namespace("takings", "counter", "site", "site")
+    assert centre.admin("PUT", "/v1/indexes/sales", {"fields": ["cents"]}).status < 300
+    one = centre.add("one", "s1")
+    two = centre.add("two", "s1", f"--mesh-seeds={one.address}")
+    for node in (centre, two):
+        node.kill()
+    for node, cents, order in ((one, 450, 1), (two, 470, -1)):
+        if node is two:
+            one.kill()
+            two.start()
+        writes = [
+            {"op": "put", "namespace": "sales", "key": "1", "value": {"cents": cents}},
+            {"op": "increment", "namespace": "takings", "key": "today", "by": cents},
+        ]
+        response = node.post("/v1/batch", {"writes": writes[::order]}, ONCE)
+        assert (response.status, response.headers["Mesh-Replayed"]) == (200, None), response.body
+    return one, two
+
+
+def takings(node):
+    return node.get("takings/today?site=s1").json().get("value")
+
+
+def test_attempts_on_both_sides_of_a_split_count_once(centre):
+    one, two = sell_on_both_sides(centre)
+    one.start()
+    centre.start()
+    eventually(lambda: {takings(node) for node in (one, two, centre)} in ({450}, {470}), "one amount everywhere")
+    cents = takings(centre)
+
+    def total(node):
+        return node.admin("POST", "/v1/sql", {"sql": "SELECT sum(cents) FROM sales"}).json().get("rows")
+
+    for node in (one, two, centre):
+        eventually(lambda node=node: total(node) == [[cents]], "the same sale in the index")
+        assert [record["value"] for record in node.get("sales?site=s1").json()["records"]] == [{"cents": cents}]
+        lines = map(json.loads, node.get("/v1/changes?namespace=sales&follow=false").body.splitlines())
+        assert [line["value"] for line in lines if "key" in line] == [{"cents": cents}]
+
+
+@pytest.mark.release
+def test_an_old_centre_replicates_both_attempts_and_counts_one_increment(centre):
+    one, two = sell_on_both_sides(centre)
+    one.start()
+    old = centre.mesh.join("old")
+    old.programs = old_programs("a2088b0d")
+    old.start(f"--mesh-seeds={one.address},{two.address}")
+    path = "/v1/records/takings/today?site=s1"
+    eventually(lambda: old.http("GET", path).json().get("value") == takings(one) == takings(two) < 920, "one amount")
+    eventually(lambda: len(old.http("GET", "/v1/records/sales?site=s1").json()["records"]) == 2, "both entries")
