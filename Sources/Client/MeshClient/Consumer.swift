@@ -68,9 +68,11 @@ struct Consumer: Sendable {
         let writes: [BatchWrite] = try await handler(event)
         if writes.isEmpty { return }
         let key: String = "\(name)/\(event.id)"
-        _ = try await site.write(repeating: event.isRepeat ? key : nil) { client in
+        // `write` would repeat a refused retry until its limit, and hold up the other events.
+        _ = try await site.ask { client -> WriteView in
             var options = NodeClient.WriteOptions()
             options.idempotencyKey = key
+            options.retry = event.isRepeat
             options.isIdentifiedByKey = true
             return try await client.batch(BatchRequest(writes: writes), options: options)
         }
