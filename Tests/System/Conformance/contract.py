@@ -47,6 +47,7 @@ OMITTED = {
     r".* (get|get_file|list|query) option If-(None-)?Match": "The clients keep no cache to validate.",
     r".* option Last-Event-ID": "It is how EventSource resumes. The clients resume by themselves.",
     r".* option Mesh-Fencing-Token": "It serves connectors that hold a lock at another system.",
+    r".* option Mesh-Idempotency": "`consume` sets it for the writes of its handler.",
     r".* (get option (siblings|after)|get_file option upload)": "The clients only count siblings; HTTP reads them.",
     r".* get_file option (If-)?Range": "The call fetches a whole file. Python has no call for a part of one.",
     r".* list (option limit|member next)": "The call reads all pages.",
@@ -71,6 +72,7 @@ HEADER_OPTIONS = {
 # A response header has its text, and the members that the caller must then see.
 HEADER_MEMBERS = {
     "ETag": ('"0123"', {"etag": "0123"}),
+    "Mesh-Replayed": ("true", {"replayed": True}),
     "Mesh-Siblings": ("7", {"siblings": 7}),
     "Mesh-Numbers": ('[{"number":7,"series":"a/b/c/d"}]', {"numbers": [{"number": 7, "series": "a/b/c/d"}]}),
     "Mesh-Writes": ("new=1, changed=2, unchanged=3", {"writes": {"new": 1, "changed": 2, "unchanged": 3}}),

@@ -3,16 +3,19 @@
 
 from ._batch import Write, delete, increment, patch, put
 from ._errors import HoldfastError, OutcomeUnknown, QueueFull, Refused, SoldOut, Unavailable, Unreachable
+from ._leases import Lease
 from ._outbox import PendingBatch, RefusedBatch
 from ._queue import Queue
-from ._results import Checkpoint, FileInfo, Number, Page, Record, Records, Table, Token, Written
+from ._results import Checkpoint, Event, FileInfo, Number, Page, Record, Records, Table, Token, Written
 from ._site import AsyncSite, Site
 
 __all__ = [
     "AsyncSite",
     "Checkpoint",
+    "Event",
     "FileInfo",
     "HoldfastError",
+    "Lease",
     "Number",
     "OutcomeUnknown",
     "Page",

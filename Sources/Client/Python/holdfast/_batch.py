@@ -51,8 +51,10 @@ def increment(
     by: int,
     *,
     floor: Literal[0] | None = None,
+    holder: str | None = None,
+    rights: int | None = None,
     if_match: str | None = None,
     if_absent: bool | None = None,
 ) -> Write:
-    options = given(floor=floor, if_match=if_match, if_absent=if_absent)
+    options = given(floor=floor, holder=holder, rights=rights, if_match=if_match, if_absent=if_absent)
     return given(op="increment", namespace=namespace, key=key, by=by, **options)

@@ -36,7 +36,7 @@ class Sleep:
 
 @dataclass(frozen=True)
 class Blocking:
-    """Returns the result of a function that may wait for the disk."""
+    """Returns the result of a function that may block. On asyncio, it may also be a coroutine function."""
 
     function: Callable[[], object]
 

@@ -14,6 +14,7 @@ from ._request import bare_etag, is_json
 _HEADER_DECODERS: dict[str, Callable[[str], object]] = {
     "siblings": int,
     "numbers": json.loads,
+    "replayed": lambda text: text == "true",
     "writes": lambda text: {name: int(count) for name, count in re.findall(r"(\w+)=(\d+)", text)},
 }
 
@@ -58,6 +59,21 @@ class Record(Result):
     numbers: list[Number] = field(default_factory=list)
     raw: dict[str, Any] = field(default_factory=dict, repr=False, compare=False)
     joined: list["Record"] = field(default_factory=list, repr=False)
+
+    @property
+    def writer(self) -> str | None:
+        """The name of the token that wrote this version, if that is known."""
+        return self.raw.get("writer")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Event(Record):
+    """A change that `consume` gives to its handler."""
+
+    id: str
+    repeat: bool
+    """Whether a handler may have had this event before, and so may have acted on it."""
+    fence: int
 
 
 class Records(list[Record], Result):
@@ -127,6 +143,11 @@ class Written(Result):
     values: list[int | None]
     numbers: list[Number | None]
     raw: dict[str, Any] = field(repr=False)
+
+    @property
+    def replayed(self) -> bool:
+        """Whether an earlier attempt had applied the request. Servers up to 0.4.0 do not say so."""
+        return bool(self.raw.get("replayed"))
 
 
 def with_headers(members: Mapping[str, Any], headers: Mapping[str, str]) -> dict[str, Any]:

@@ -2,6 +2,7 @@
 """Performs the effects of an operation with httpx, by blocking or on asyncio."""
 
 import asyncio
+import inspect
 import ssl
 import time
 from collections.abc import AsyncGenerator, Generator
@@ -38,7 +39,7 @@ def run(http: httpx.Client, watchdog: Watchdog, operation: Stream[T]) -> Generat
                         result = function()
                     case Emit(item):
                         yield item
-            except (httpx.RequestError, ssl.SSLError) as error:
+            except Exception as error:
                 result = error
 
 
@@ -61,9 +62,11 @@ async def run_async(http: httpx.AsyncClient, watchdog: Watchdog, operation: Stre
                             await asyncio.sleep(seconds)
                         case Blocking(function):
                             result = await asyncio.to_thread(function)
+                            if inspect.isawaitable(result):
+                                result = await result
                         case Emit(item):
                             yield item
-                except (httpx.RequestError, ssl.SSLError) as error:
+                except Exception as error:
                     result = error
 
 
@@ -73,6 +76,6 @@ def _resume(operation: Stream[T], result: object) -> Effect | Emit[T] | None:
         kind = httpx.ConnectError if isinstance(result, ssl.SSLCertVerificationError) else httpx.NetworkError
         result = kind(str(result))
     try:
-        return operation.throw(result) if isinstance(result, httpx.RequestError) else operation.send(result)
+        return operation.throw(result) if isinstance(result, Exception) else operation.send(result)
     except StopIteration:
         return None

@@ -12,9 +12,10 @@ from typing import Any
 import httpx
 
 from ._attempts import Attempts
+from ._credentials import Credentials, TokenSource
 from ._effects import Call, Read, Send, Sleep
-from ._errors import refusal
-from ._request import Request, check_header
+from ._errors import OutcomeUnknown, Unreachable, refusal
+from ._request import Request
 
 log = logging.getLogger("holdfast")
 
@@ -40,13 +41,12 @@ class Response:
 class Session:
     """Threads may share a session, because it only ever replaces its collections whole."""
 
-    def __init__(self, servers: Sequence[str], token: str | None, patience: float, timeout: float) -> None:
+    def __init__(self, servers: Sequence[str], token: TokenSource, patience: float, timeout: float) -> None:
         if not servers or not all(map(_is_url, servers)):
             raise ValueError(f"servers must be URLs such as https://10.1.2.3:7373, not {servers!r}")
         if not (patience > 0 and timeout >= 0):
             raise ValueError("patience must be positive, and timeout must not be negative")
-        self._authorization = {} if token is None else {"Authorization": f"Bearer {token.strip()}"}
-        check_header("".join(self._authorization.values()), "the token")
+        self._credentials = Credentials(token)
         self.servers = self._seeds = [server.rstrip("/") for server in servers]
         self.timeout = timeout
         self._discovered_at = -math.inf
@@ -89,10 +89,13 @@ class Session:
             except (httpx.RequestError, ValueError, LookupError, TypeError) as error:
                 log.debug("%s does not say whether it is filled: %r", server, error)
 
-    def send(self, request: Request, streams: bool = False) -> Call[Response]:
+    def send(self, request: Request, streams: bool = False, repeats: bool = True) -> Call[Response]:
         """Return the first successful response. With `streams`, the caller reads its body."""
-        deadline = time.monotonic() + self.timeout
+        deadline = time.monotonic() + (self.timeout if repeats else 0)
         attempts = Attempts(request)
+        may_renew = self._credentials.can_renew
+        if may_renew and not (absent := self._credentials.headers):
+            yield from self._renew(absent, request)
         backoff = 0.05
         while True:
             if time.monotonic() > self._discovered_at + DISCOVERY_SECONDS:
@@ -101,7 +104,12 @@ class Session:
             order = self.servers
             for server in order:
                 try:
+                    authorization = self._credentials.headers
                     response = yield from self._attempt(server, attempts, streams)
+                    if response.status == 401 and may_renew:
+                        may_renew = False
+                        yield from self._renew(authorization, attempts.request)
+                        response = yield from self._attempt(server, attempts, streams)
                 except httpx.RequestError as error:
                     attempts.lost(server, error, was_sent=not isinstance(error, _NOT_SENT))
                     self.servers = sorted(self.servers, key=server.__eq__)
@@ -118,8 +126,16 @@ class Session:
                 raise attempts.error()
             yield Sleep(pause)
 
+    def _renew(self, stale: Mapping[str, str], request: Request) -> Call[None]:
+        try:
+            yield from self._credentials.renew(stale)
+        except Exception as error:
+            # The function's own error could pass for a refusal of this request.
+            reason = f"the token function has failed: {error!r}"
+            raise (OutcomeUnknown(reason, request) if request.may_have_landed else Unreachable(reason)) from None
+
     def _attempt(self, server: str, attempts: Attempts, streams: bool) -> Call[Response]:
-        request, headers = attempts.request, attempts.headers | self._authorization
+        request, headers = attempts.request, {**attempts.headers, **self._credentials.headers}
         head: httpx.Response = yield Send(request.method, server, request.target, headers, request.body, request.delay)
         for name in ("Mesh-Warning", "Mesh-Partial"):
             if name in head.headers:

@@ -1,22 +1,30 @@
 # SPDX-License-Identifier: Apache-2.0
 """The synchronous and the asynchronous client, which expose the same operations."""
 
+import asyncio
 import inspect
 import os
 import ssl
-from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Sequence
+import threading
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterable, Sequence
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
 
 import httpx
 
-from . import _files, _identity, _reads, _subscriptions, _tokens, _writes
+from . import _files, _identity, _leases, _reads, _subscriptions, _tokens, _writes
+from ._batch import Write
+from ._credentials import TokenSource
 from ._effects import Call, Stream, T
+from ._leases import Lease
+from ._results import Event
 from ._runners import as_stream, run, run_async
 from ._session import Session
 from ._watchdog import Watchdog
 
 P = ParamSpec("P")
 HTTP = TypeVar("HTTP", httpx.Client, httpx.AsyncClient)
+Writes = Iterable[Write] | None
 
 
 class _Client(Generic[HTTP]):
@@ -26,7 +34,7 @@ class _Client(Generic[HTTP]):
     def __init__(
         self,
         servers: str | Sequence[str],
-        token: str | None = None,
+        token: TokenSource = None,
         *,
         ca: str | os.PathLike[str] | ssl.SSLContext | None = None,
         patience: float = 2,
@@ -34,6 +42,8 @@ class _Client(Generic[HTTP]):
     ) -> None:
         """
         :param servers: The client learns the site's other servers from these URLs.
+        :param token: The client calls a function at first use, and when a server refuses the token. It must not use
+            this client. An AsyncSite also takes a coroutine function.
         :param ca: This certificate authority replaces those of the system.
         :param patience: The client leaves a server that shows no sign of life for this many seconds.
         :param timeout: A call starts no further pass over the servers after this many seconds.
@@ -44,6 +54,7 @@ class _Client(Generic[HTTP]):
         # A proxy from the environment is usually across the WAN, which a site must not depend on.
         self._http: HTTP = self._http_class(verify=tls, trust_env=False, limits=limits)
         self._watchdog = Watchdog(patience, tls)
+        self._lease_watchdog = Watchdog(min(patience, _leases.PATIENCE_SECONDS), tls)
 
     @property
     def servers(self) -> Sequence[str]:
@@ -134,8 +145,50 @@ class Site(_Client[httpx.Client]):
     _submit = _call(_writes.submit)
     _identify = _call(_identity.identify)
 
+    def lease(self, name: str, *, majority: bool = False) -> AbstractContextManager[Lease]:
+        """Wait for a lease, and renew it during the `with` block, which must watch `held`."""
+        return self._holding(Lease(name, majority))
+
+    def consume(
+        self,
+        name: str,
+        namespace: str,
+        handler: Callable[[Event], Writes],
+        *,
+        prefix: str | None = None,
+        majority: bool = False,
+        stop: threading.Event | None = None,
+    ) -> None:
+        """Handle each change once per site, until `stop` is set. The writes that `handler` returns count once."""
+        while not (stop and stop.is_set()):
+            with self._holding(Lease(name, majority, stop)) as lease:
+                self._serve(_leases.consume(self._session, lease, namespace, prefix, handler))
+
+    @contextmanager
+    def _holding(self, lease: Lease) -> Generator[Lease, None, None]:
+        def renew() -> None:
+            while not ended.wait(_leases.RENEWAL_SECONDS) and lease.held:
+                self._serve(_leases.renew(self._session, lease))
+
+        ended = threading.Event()
+        renewals = threading.Thread(target=renew, name="holdfast lease", daemon=True)
+        try:
+            self._serve(_leases.acquire(self._session, lease))
+            renewals.start()
+            yield lease
+        finally:
+            ended.set()
+            # A renewal that arrived after the release would claim the lease again.
+            if renewals.is_alive():
+                renewals.join()
+            self._serve(_leases.release(self._session, lease))
+
+    def _serve(self, call: Call[None]) -> None:
+        [_] = run(self._http, self._lease_watchdog, as_stream(call))
+
     def close(self) -> None:
         self._watchdog.close()
+        self._lease_watchdog.close()
         self._http.close()
 
     def __enter__(self) -> Self:
@@ -174,8 +227,47 @@ class AsyncSite(_Client[httpx.AsyncClient]):
     find = matches
     live = live_query
 
+    @asynccontextmanager
+    async def lease(self, name: str, *, majority: bool = False) -> AsyncGenerator[Lease, None]:
+        """Wait for a lease, and renew it during the `async with` block, which must watch `held`."""
+
+        async def renew() -> None:
+            await asyncio.sleep(_leases.RENEWAL_SECONDS)
+            while lease.held:
+                await self._serve(_leases.renew(self._session, lease))
+                await asyncio.sleep(_leases.RENEWAL_SECONDS)
+
+        lease = Lease(name, majority)
+        renewals: asyncio.Task[None] | None = None
+        try:
+            await self._serve(_leases.acquire(self._session, lease))
+            renewals = asyncio.create_task(renew())
+            yield lease
+        finally:
+            if renewals:
+                renewals.cancel()
+            await self._serve(_leases.release(self._session, lease))
+
+    async def consume(
+        self,
+        name: str,
+        namespace: str,
+        handler: Callable[[Event], Writes | Awaitable[Writes]],
+        *,
+        prefix: str | None = None,
+        majority: bool = False,
+    ) -> None:
+        """Handle each change once per site, until the task is cancelled. A plain `handler` runs on a thread."""
+        while True:
+            async with self.lease(name, majority=majority) as lease:
+                await self._serve(_leases.consume(self._session, lease, namespace, prefix, handler))
+
+    async def _serve(self, call: Call[None]) -> None:
+        [_] = [one async for one in run_async(self._http, self._lease_watchdog, as_stream(call))]
+
     async def aclose(self) -> None:
         self._watchdog.close()
+        self._lease_watchdog.close()
         await self._http.aclose()
 
     async def __aenter__(self) -> Self:

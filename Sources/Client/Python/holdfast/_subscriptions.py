@@ -87,4 +87,5 @@ def _follow(session: Session, request: Callable[[], Request], receive: Callable[
             log.debug("a subscription reconnects: %r", error)
         except Unreachable as error:
             log.warning("a subscription is waiting: %s", error)
+            yield Sleep(1)
         yield Sleep(0.1)

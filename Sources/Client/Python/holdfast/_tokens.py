@@ -16,6 +16,8 @@ class DelegateOptions(TypedDict, total=False):
     ttl: str
     max_bytes: int
     rate: int
+    previous: str
+    """A guest that presents its earlier token keeps its name."""
 
 
 def delegate(session: Session, **options: Unpack[DelegateOptions]) -> Call[Token]:

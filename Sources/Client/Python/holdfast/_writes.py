@@ -10,7 +10,7 @@ from typing import Any, Literal, TypedDict, Unpack
 from ._batch import Write
 from ._effects import Call
 from ._errors import OutcomeUnknown
-from ._request import JSON, Request, bare_etag, check_options, encode, path, query_string, raw_body
+from ._request import JSON, Request, bare_etag, check_options, encode, given, path, query_string, raw_body
 from ._results import Written, read_written, with_headers
 from ._session import Session
 
@@ -79,11 +79,16 @@ def increment(
     by: int,
     *,
     floor: Literal[0] | None = None,
+    holder: str | None = None,
+    rights: int | None = None,
     **options: Unpack[IncrementOptions],
 ) -> Call[Written]:
-    """Add to a counter. With `floor=0`, raise SoldOut instead of taking more than is left."""
+    """Add to a counter. With `floor=0`, raise SoldOut instead of taking more than is left.
+
+    At the centre, `holder` gives the new units to "central" or "site". An increment of 0 moves `rights` units, or all.
+    """
     check_options(options, IncrementOptions)
-    body = encode({"by": by} if floor is None else {"by": by, "floor": floor})
+    body = encode({"by": by, **given(floor=floor, holder=holder, rights=rights)})
     return submit(session, write_request("POST", path("records", namespace, key) + "/increment", body, options))
 
 

@@ -6,12 +6,15 @@ import dataclasses
 import json
 import sys
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
 from datetime import datetime
+from functools import partial
 
 import holdfast
 
-OPTIONS = {name: name for name in ("ack", "wait", "idempotency_key", "ttl", "series", "floor")}
+OPTIONS = {name: name for name in ("ack", "wait", "idempotency_key", "ttl", "series", "floor", "holder", "rights")}
 OPTIONS |= {"match": "if_match", "type": "content_type"}
 output = threading.Lock()
 
@@ -64,6 +67,31 @@ def built(op, namespace, key, **members):
     return getattr(holdfast, op)(namespace, key, *values, **members)
 
 
+def token_function(tokens):
+    def token():
+        say({"id": "token"})
+        time.sleep(0.1)
+        return tokens.pop(0) if len(tokens) > 1 else tokens[0]
+
+    return token
+
+
+def handle(id, event):
+    say({"id": id, "key": event.key, "writer": event.writer, "repeat": event.repeat, "fence": event.fence})
+    time.sleep(event.value.get("sleep_ms", 0) / 1000)
+    if "fail" in event.value:
+        raise RuntimeError(event.value["fail"])
+    return event.value.get("writes")
+
+
+def hold(id, lease, stop):
+    say({"id": id, "fence": lease.fence})
+    while lease.held:
+        if stop.wait(0.02):
+            return
+    say({"id": id, "lost": True})
+
+
 class Blocking:
     """Runs the methods of an AsyncSite on one event loop."""
 
@@ -84,13 +112,35 @@ class Blocking:
 
         return asyncio.run_coroutine_threadsafe(result(), self.loop).result()
 
+    @contextmanager
+    def lease(self, name, **options):
+        manager = self.site.lease(name, **options)
+        try:
+            yield self.wait(manager.__aenter__())
+        finally:
+            self.wait(manager.__aexit__(None, None, None))
+
+    def consume(self, name, namespace, handler, stop, **options):
+        async def serve():
+            coroutine_function = partial(asyncio.to_thread, handler)
+            task = asyncio.create_task(self.site.consume(name, namespace, coroutine_function, **options))
+            while not (stop.is_set() or task.done()):
+                await asyncio.sleep(0.02)
+            task.cancel()
+            with suppress(asyncio.CancelledError):
+                await task
+
+        self.wait(serve())
+
     def items(self, stream):
         while item := self.wait(anext(stream, None)):
             yield item
 
 
 class Driver:
-    def open(self, servers, token, patience_ms, timeout_ms, queue=None):
+    def open(self, servers, patience_ms, timeout_ms, token=None, tokens=None, queue=None):
+        self.services = {}
+        token = token_function(tokens) if tokens else token
         times = {"patience": patience_ms / 1000, "timeout": timeout_ms / 1000}
         self.site = holdfast.Site(servers, token, **times)
         self.queue = queue and holdfast.Queue(self.site, queue)
@@ -140,6 +190,32 @@ class Driver:
 
     def live(self, id, namespace, field, below):
         self.subscribe(id, self.site.live_query(namespace, {field: {"$lt": below}}, sort=[field]))
+
+    def lease(self, id, name, **options):
+        def work(stop):
+            with self.site.lease(name, **options) as lease:
+                hold(id, lease, stop)
+
+        self.serve(id, work)
+
+    def consume(self, id, name, namespace, **options):
+        self.serve(id, lambda stop: self.site.consume(name, namespace, partial(handle, id), stop=stop, **options))
+
+    def serve(self, id, work):
+        def run():
+            try:
+                work(stop)
+            except Exception as error:
+                say({"id": id, **failure(error)})
+
+        stop, thread = threading.Event(), threading.Thread(target=run, daemon=True)
+        self.services[id] = stop, thread
+        thread.start()
+
+    def stop(self, id):
+        stop, thread = self.services.pop(id)
+        stop.set()
+        thread.join()
 
     def flush(self):
         self.queue.flush()
