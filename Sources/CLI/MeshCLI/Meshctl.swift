@@ -48,7 +48,7 @@ struct Meshctl: AsyncParsableCommand {
                     NamespaceCommand.self, Delete.self, FileCommand.self,
                     IncrementCommand.self,
                     PatchCommand.self, Watch.self, Conflicts.self, RightsCommand.self,
-                    Import.self, Export.self, Erase.self, Erasures.self,
+                    Import.self, Export.self, Erase.self, Erasures.self, LeaseCommand.self,
                 ]),
             CommandGroup(
                 name: "Query",

@@ -115,6 +115,8 @@ package struct Engine {
         case .dialFailed, .dialAvoided, .mayDial, .listening:
             topology.dialler.handle(input, links: links, membership: &membership, now: now, &out)
         case .networkChanged: networkChanged(now)
+        case .pingNeighbours:
+            for link in links.filter(\.isSameSite) { checkLiveness(of: link, isUrgent: true, now) }
 
         case .committed(let messages): for message in messages { didCommit(message, now) }
         case .ingested(let id, let request, let result):
@@ -124,12 +126,10 @@ package struct Engine {
         case .streamRead(let id, let page, let rest):
             acks.requester.didStream(page)
             if let link = links[id] { replicator.send(page: page, rest: rest, to: link, &out) }
-        case .syncNow: replicator.syncNow()
-        case .hasLosingCommits(let authors): replicator.restoreLosingCommits(of: authors)
+        case .syncNow, .hasLosingCommits, .awaitScopes, .refreshScopes:
+            replicator.handle(input, links: links, now: now)
         case .acknowledge, .commitFound, .pageRead, .listingChecked:
             acks.handle(input, links: links, isDeparting: departure.isDeparting, now: now, &out)
-        case .awaitScopes(let scopes):
-            replicator.inclusions.wait(for: scopes, as: .host, links: links, now: now)
         case .seekRights, .rightsChanged, .rightsTransferred, .fence, .fenceDecided, .stopping,
             .counterScopesListed:
             negotiator.handle(input, routes: routes, shards: shards, now: now, &out)

@@ -117,6 +117,10 @@ package enum Input: Sendable {
     /// Replaces the scopes in which this server has to catch up with its peers, each with the
     /// earliest time whose state is good enough. `Engine.inclusions` has the results.
     case awaitScopes([Scope: Instant])
+    /// Asks the linked servers of this site for new inclusions of these scopes.
+    case refreshScopes([Scope])
+    /// Pings the linked servers of this site, so that their silence shows within a second.
+    case pingNeighbours
     /// A fact for this server's own report has changed.
     case maintenance(MaintenanceFact)
     /// The bytes that have arrived of each release that may be downloaded now, by manifest.

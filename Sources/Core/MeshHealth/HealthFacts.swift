@@ -83,6 +83,7 @@ package struct HealthFacts: Sendable {
     package var content = ContentFacts()
     /// The connectors, by the site whose health they belong to.
     package var connectors: [String: [ConnectorFacts]] = [:]
+    package var services: [ServiceFacts] = []
     package var clients: ClientFacts = ClientFacts()
     package var rejections: RejectionTable = RejectionTable()
     package var openIncidentsBySite: [String: [HealthIssue]] = [:]

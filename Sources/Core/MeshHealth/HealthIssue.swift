@@ -10,7 +10,7 @@ package struct HealthIssue: Hashable, Sendable {
     package enum Parameter: String, CaseIterable, Sendable {
         case address, cause, count, fingerprint, first, free, path, rate, reason, second, seconds
         case servers, total, active, channel, port, release, namespace
-        case percent, token
+        case percent, token, service
     }
 
     package enum Value: Hashable, Sendable {

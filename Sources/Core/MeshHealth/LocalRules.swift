@@ -41,7 +41,7 @@ struct LocalRules: Sendable {
             standbyIssues, backupIssues, facts.rejections.issues(of: name, at: facts.now),
             // A failed disk explains whatever clients experience.
             canWrite ? facts.clients.issues(of: name, at: facts.now) : [],
-            lineIssues,
+            lineIssues, facts.services.flatMap { $0.issues(of: name) },
         ]
         let knowsNewestRelease = canWrite && centreUnreachableIssue(includingSuspect: false) == nil
         var status: ObservedServer = facts.thisServer.status

@@ -127,6 +127,7 @@ public final class MeshNode: Sendable {
     }
     package var clients: ClientMonitor { parts.clients }
     package var turns: SiteTurns { parts.turns }
+    package var leases: SiteLeases { parts.leases }
     package var inquiries: RemoteInquiries { parts.inquiries }
     package var process: HostProcess { parts.process }
     package var meshName: String { parts.store.reader.identity.root.name }

@@ -18,7 +18,7 @@ final class Resources: Sendable {
         ChannelResource.routes, ReleaseResource.routes, CallerResource.routes,
         ActivityResource.routes, TLSResource.routes, RightsResource.routes, FileResource.routes,
         ReleaseFilesResource.routes, ContentPassResource.routes, IncidentResource.routes,
-        StreamResource.routes, DiscardResource.routes, TurnResource.routes,
+        StreamResource.routes, DiscardResource.routes, TurnResource.routes, LeaseResource.routes,
         PairingResource.routes, InquiryResource.routes, BundleResource.routes,
     ]
 
@@ -85,6 +85,7 @@ final class Resources: Sendable {
         RightsResource(service: node.records.rights, remote: node.inquiries)
     }
     var turns: SiteTurns { node.turns }
+    var leases: LeaseResource { LeaseResource(leases: node.leases, sites: node.knownSites) }
     var inquiries: InquiryResource { InquiryResource(remote: node.inquiries) }
     var incidents: IncidentService { node.records.incidents }
     var backups: BackupResource { BackupResource(service: node.backups) }

@@ -62,6 +62,18 @@ package struct Inclusions: Sendable {
 
     var provenScopes: [Scope] { Array(proofs.keys) }
 
+    mutating func handle(_ input: Input, links: LinkTable, now: Instant) {
+        switch input {
+        case .awaitScopes(let scopes):
+            wait(for: scopes, as: .host, links: links, now: now)
+        case .refreshScopes(let scopes):
+            for link in links.filter(\.isSameSite) {
+                for scope in scopes { refresh(scope, on: link, now: now) }
+            }
+        default: break
+        }
+    }
+
     /// Replaces a waiter's scopes. Proofs from before a scope's time are discarded.
     mutating func wait(
         for scopes: [Scope: Instant], as waiter: Waiter, links: LinkTable, now: Instant

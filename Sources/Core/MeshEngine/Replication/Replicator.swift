@@ -473,6 +473,15 @@ struct Replicator {
 
     mutating func restoreLosingCommits(of authors: [NodeID]) { losingCommits.restore(authors) }
 
+    /// Takes the host's inputs that concern only replication.
+    mutating func handle(_ input: Input, links: LinkTable, now: Instant) {
+        switch input {
+        case .syncNow: syncNow()
+        case .hasLosingCommits(let authors): restoreLosingCommits(of: authors)
+        default: inclusions.handle(input, links: links, now: now)
+        }
+    }
+
     mutating func offerLosingCommits(to link: Link, now: Instant, _ out: inout Output) {
         if losingCommits.offer(to: link, now: now) { sendMore(link, &out) }
     }

@@ -21,5 +21,6 @@ struct HealthSources: Sendable {
     let dataDirectory: String
     let clients: ClientMonitor
     let rejections: RejectionMonitor
+    let leases: SiteLeases
     var clock: any NodeClock { fleet.clock }
 }

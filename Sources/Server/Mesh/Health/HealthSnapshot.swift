@@ -94,6 +94,7 @@ struct HealthSnapshot: Sendable {
         facts.dataDirectory = sources.dataDirectory
         facts.clients = sources.clients.facts
         facts.rejections = sources.rejections.table
+        facts.services = sources.leases.facts
         facts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
         facts.corruptRecords = isRepairOver(sources, snapshot) ? 0 : stored.corruptRecords
         facts.rebuildWarnings = sources.recovery.warnings

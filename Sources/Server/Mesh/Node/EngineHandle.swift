@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshCore
 internal import MeshEngine
 internal import MeshReplication
+internal import MeshRuntime
 internal import Synchronization
 
 /// The engine's thread-safe inbox, which `EngineLoop` drains.
@@ -14,6 +16,7 @@ final class EngineHandle: Sendable {
         case snapshot(CheckedContinuation<NodeSnapshot, Never>)
         case purgeConditions(CheckedContinuation<PurgeConditions, Never>)
         case neighbours(CheckedContinuation<Neighbours, Never>)
+        case contacts([Scope], CheckedContinuation<[NodeID: SiteReach.Contact]?, Never>)
         /// Asks the loop to pass the current membership to `ContentQueue` and `ShardService`.
         case publishMembership
     }
@@ -76,6 +79,13 @@ final class EngineHandle: Sendable {
 
     func neighbours() async -> Neighbours { await query(Item.neighbours, or: Neighbours()) }
 
+    /// The site's other members, with their inclusions of `scopes`; nil once the node stops.
+    func contacts(including scopes: [Scope]) async -> [NodeID: SiteReach.Contact]? {
+        await withCheckedContinuation { reply in
+            if !send(.contacts(scopes, reply)) { reply.resume(returning: nil) }
+        }
+    }
+
     func purgeConditions() async -> PurgeConditions {
         await query(Item.purgeConditions, or: PurgeConditions())
     }
@@ -95,6 +105,7 @@ final class EngineHandle: Sendable {
             case .snapshot(let reply): reply.resume(returning: NodeSnapshot())
             case .purgeConditions(let reply): reply.resume(returning: PurgeConditions())
             case .neighbours(let reply): reply.resume(returning: Neighbours())
+            case .contacts(_, let reply): reply.resume(returning: nil)
             case .input, .publishMembership: break
             }
         }

@@ -4,6 +4,7 @@ internal import MeshContent
 internal import MeshCore
 internal import MeshEngine
 internal import MeshHealth
+internal import MeshLink
 internal import MeshMembership
 internal import MeshRuntime
 internal import MeshTrust
@@ -71,6 +72,8 @@ struct EngineLoop {
             driver.step(input, on: host)
         case .publishMembership: publishMembership(driver.engine)
         case .neighbours(let reply): reply.resume(returning: neighbours(driver.engine))
+        case .contacts(let scopes, let reply):
+            reply.resume(returning: contacts(driver.engine, including: scopes))
         case .purgeConditions(let reply):
             reply.resume(returning: driver.engine.purgeConditions(now: clock.now))
         case .snapshot(let reply):
@@ -115,6 +118,32 @@ struct EngineLoop {
             linked: Set(site.filter(\.isLinked).map(\.node)),
             alive: Set(site.filter { $0.state == .alive }.map(\.node)),
             isOwnGateway: engine.membership.gateway == own.node)
+    }
+
+    private func contacts(_ engine: Engine, including scopes: [Scope]) -> [NodeID: SiteReach
+        .Contact]
+    {
+        let faults: [ServerReport.HealthCode] = [.diskFull, .diskStalled, .diskReadOnly]
+        var contacts: [NodeID: SiteReach.Contact] = [:]
+        for node in engine.membership.nodes(ofSite: own.ticket.site) where node != own.node {
+            guard let member = engine.membership.member(node), member.state != .left,
+                member.state != .revoked
+            else { continue }
+            let codes = engine.reports.all[node]?.report.content.healthCodes ?? []
+            var contact = SiteReach.Contact()
+            contact.lastHeard = member.lastHeard
+            contact.isAlive = member.state == .alive
+            contact.isLinked = member.isLinked
+            contact.canWrite = !codes.contains { faults.contains($0) }
+            var included: [Scope: Instant] = [:]
+            for scope in scopes { included[scope] = engine.inclusions[scope][node]?.since }
+            contact.included = included
+            contacts[node] = contact
+        }
+        for peer in engine.peers where peer.wireVersion < LinkSpecification.barriersVersion {
+            contacts[peer.certificate.node]?.included = nil
+        }
+        return contacts
     }
 
     private func snapshot(_ engine: Engine) -> NodeSnapshot {

@@ -36,6 +36,7 @@ final class NodeParts: Sendable {
     let sources: FleetSources
     let readiness: ReadinessCheck
     let turns: SiteTurns
+    let leases: SiteLeases
     let process: HostProcess
     let fleet: FleetService
     let inquiries: RemoteInquiries
@@ -87,12 +88,15 @@ final class NodeParts: Sendable {
         turns = SiteTurns(
             writer: store.writer, engine: engine, readiness: readiness, lifecycle: lifecycle,
             clock: clock)
+        leases = SiteLeases(
+            writer: store.writer, engine: engine, confirmer: runtime.writes.confirmer,
+            readiness: readiness, hub: changeHub, clock: clock)
         process = HostProcess(store: store.reader, clock: clock, turns: turns)
         fleet = FleetService(
             sources: HealthSources(
                 fleet: sources, monitor: health, recovery: storage.recoveryStatus,
                 localStateFailure: storage.localStateFailure, dataDirectory: directory,
-                clients: clients, rejections: rejections),
+                clients: clients, rejections: rejections, leases: leases),
             readiness: readiness, process: process)
         shards = ShardService(
             store: store.reader, sources: sources,

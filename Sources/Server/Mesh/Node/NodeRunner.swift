@@ -213,6 +213,8 @@ struct NodeRunner: Sendable {
             await parts.inquiries.responder.respond(to: parts.changeHub)
         }
         tasks.addTask(executorPreference: readers) { await parts.turns.run(parts.changeHub) }
+        tasks.addTask(executorPreference: readers) { await parts.leases.run() }
+        tasks.addTask { await parts.leases.watchNeighbours() }
         let reporter = IssueReporter(sources: parts.fleet.sources, readiness: parts.readiness)
         tasks.addTask { await reporter.run() }
         if let lease = store.reader.leasedStore {

@@ -140,6 +140,22 @@ private struct FeedSender {
     }
 }
 
+extension RecordView {
+    /// A line of the feed.
+    init(change record: MeshRecord, hasValue: Bool) {
+        self.init(record, hasValue: hasValue)
+        id = record.eventID
+        merge = record.merge
+        origin = record.origin
+        // `life` is the API's name for the writer generation.
+        life = record.dot.map { String($0.author.generation.value) }
+        removal = record.removal
+        cause = record.cause.map {
+            "\($0.author.node)/\($0.author.generation.value)/\($0.sequence)"
+        }
+    }
+}
+
 private struct FeedFormat: Sendable {
     let isNDJSON: Bool
     let isLegacy: Bool
@@ -164,14 +180,7 @@ private struct FeedFormat: Sendable {
     }
 
     private func append(_ record: MeshRecord, to buffer: inout ByteBuffer) {
-        var view = RecordView(record, hasValue: hasValues)
-        (view.id, view.merge, view.origin) = (record.eventID, record.merge, record.origin)
-        // `life` is the API's name for the writer generation.
-        view.life = record.dot.map { String($0.author.generation.value) }
-        view.removal = record.removal
-        view.cause = record.cause.map {
-            "\($0.author.node)/\($0.author.generation.value)/\($0.sequence)"
-        }
+        let view = RecordView(change: record, hasValue: hasValues)
         var json = JSONWriter()
         view.write(to: &json)
         if isLegacy, !isNDJSON { buffer.writeString("id: \(record.cursor)\n") }

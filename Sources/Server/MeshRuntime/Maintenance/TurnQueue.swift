@@ -16,7 +16,6 @@ package struct TurnRecord: Codable, Equatable, Sendable {
         package let purpose: Purpose
     }
 
-    /// The highest claim that the server has seen. Its next claim will be higher.
     var clock: UInt32 = 0
     /// The number of its latest claim that became a turn.
     var granted: UInt32 = 0
@@ -26,6 +25,10 @@ package struct TurnRecord: Codable, Equatable, Sendable {
 
     /// The purpose for which the server has the turn now.
     package var held: Purpose? { claim?.number == granted ? claim?.purpose : nil }
+}
+
+extension TurnRecord: LamportRecord {
+    var claimNumber: UInt32? { claim?.number }
 }
 
 /// Lets one server of a site restart at a time, by Lamport's mutual exclusion.
@@ -57,7 +60,7 @@ package struct TurnQueue: Sendable {
         wanted: Set<TurnRecord.Purpose>, neighbours: [NodeID: TurnRecord], isBack: Bool,
         now: Instant
     ) {
-        record.clock = neighbours.values.compactMap(\.claim?.number).reduce(record.clock, max)
+        record.acknowledge(neighbours)
         if let claim: TurnRecord.Claim = record.claim {
             let isDone: Bool = !wanted.contains(claim.purpose) && (isBack || record.held == nil)
             if isDone || isOvertaken(claim, of: own, neighbours) { record.claim = nil }
@@ -65,18 +68,16 @@ package struct TurnQueue: Sendable {
         if record.claim == nil,
             let purpose = TurnRecord.Purpose.allCases.first(where: wanted.contains)
         {
-            let highest: UInt32 = neighbours.values.map(\.clock).reduce(record.clock, max)
-            record.clock = UInt32(clamping: UInt64(highest) + 1)
-            record.claim = TurnRecord.Claim(number: record.clock, purpose: purpose)
+            let number: UInt32 = record.advanceClock(past: neighbours)
+            record.claim = TurnRecord.Claim(number: number, purpose: purpose)
             claimed = now
         }
         guard let claim: TurnRecord.Claim = record.claim, record.held == nil else { return }
-        let earlier: [NodeID: TurnRecord.Claim] = neighbours.compactMapValues(\.claim).filter {
-            ($1.number, $0) < (claim.number, own) && !isOvertaken($1, of: $0, neighbours)
-        }
+        let earlier: [NodeID: TurnRecord.Claim] = record.ahead(of: own, among: neighbours)
+            .compactMapValues(\.claim).filter { !isOvertaken($1, of: $0, neighbours) }
         if earlier != ahead { lastProgress = now }
         ahead = earlier
-        let isSeen: Bool = neighbours.values.allSatisfy { $0.clock >= claim.number }
+        let isSeen: Bool = record.unaware(among: neighbours).isEmpty
         // The sum makes the servers behind a dead one give up on it one after another.
         let limit: Duration = ahead.values.map(\.purpose.limit).reduce(.zero, +)
         if isSeen || now.since(claimed) >= Self.responseTimeout, now.since(lastProgress) >= limit {

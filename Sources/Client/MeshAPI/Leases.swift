@@ -1,0 +1,197 @@
+// SPDX-License-Identifier: Apache-2.0
+
+/// The body of `POST /v1/leases/{name}`, which claims or renews a lease.
+public struct LeaseRequest: Codable, Sendable {
+    /// Identifies the process. It is random, and has up to 64 bytes.
+    public var instance: String
+    /// Whether the instance holds only while its server reaches most of the site's servers.
+    public var majority: Bool?
+
+    /// Creates a request.
+    public init(instance: String, majority: Bool = false) {
+        self.instance = instance
+        self.majority = majority
+    }
+}
+
+/// Whether an instance holds a lease.
+public struct LeaseState: Codable, Equatable, Sendable {
+    /// Whether the instance that asked is the holder.
+    public var held: Bool
+    /// The fencing number, which grows with every change of holder; nil unless `held`.
+    public var fence: UInt64?
+    /// The holder's server, as `SITE/NAME`; nil if none is known.
+    public var holder: String?
+    /// How long after sending the request the instance may act; 0 unless `held`.
+    public var ttlMs: Int
+
+    /// Creates a state.
+    public init(held: Bool, fence: UInt64?, holder: String?, ttlMs: Int) {
+        self.held = held
+        self.fence = fence
+        self.holder = holder
+        self.ttlMs = ttlMs
+    }
+}
+
+/// The body of `POST /v1/leases/{name}/events`, which also claims or renews the lease.
+public struct EventRequest: Codable, Sendable {
+    /// An event whose handler has failed.
+    public struct Failure: Codable, Sendable {
+        /// The event's ID.
+        public var id: String
+        /// What went wrong.
+        public var error: String
+
+        /// Creates a report.
+        public init(id: String, error: String) {
+            self.id = id
+            self.error = error
+        }
+    }
+
+    /// Identifies the process, as in `LeaseRequest`.
+    public var instance: String
+    /// Whether the instance holds only while its server reaches most of the site's servers.
+    public var majority: Bool?
+    /// The namespace to consume.
+    public var namespace: String
+    /// Restricts the keys.
+    public var prefix: String?
+    /// The ID of the previous event, if it was handled and its writes are stored.
+    public var done: String?
+    /// The previous event, if its handler failed.
+    public var failed: Failure?
+
+    /// Creates a request.
+    public init(
+        instance: String, majority: Bool = false, namespace: String, prefix: String? = nil,
+        done: String? = nil, failed: Failure? = nil
+    ) {
+        self.instance = instance
+        self.majority = majority
+        self.namespace = namespace
+        self.prefix = prefix
+        self.done = done
+        self.failed = failed
+    }
+}
+
+/// The response to an `EventRequest`.
+public struct EventResponse: Decodable, Sendable {
+    /// A change for the holder to handle.
+    public struct Event: Decodable, Sendable {
+        /// Identifies the event on every server.
+        public var id: String
+        /// Whether a handler may have been given this event before.
+        public var `repeat`: Bool
+        /// The change.
+        public var record: RecordView
+
+        /// Creates an event.
+        public init(id: String, isRepeat: Bool, record: RecordView) {
+            self.id = id
+            self.repeat = isRepeat
+            self.record = record
+        }
+    }
+
+    /// The state of the lease, whose members are at the top level of the JSON.
+    public var lease: LeaseState
+    /// Nil if no event is due, or the instance is not the holder.
+    public var event: Event?
+
+    private enum CodingKeys: String, CodingKey { case event }
+
+    /// Creates a response.
+    public init(lease: LeaseState, event: Event?) {
+        self.lease = lease
+        self.event = event
+    }
+
+    /// Decodes a response.
+    public init(from decoder: any Decoder) throws {
+        lease = try LeaseState(from: decoder)
+        event = try decoder.container(keyedBy: CodingKeys.self)
+            .decodeIfPresent(Event.self, forKey: .event)
+    }
+}
+
+extension LeaseState {
+    /// Writes the members of a response, in which an absent value is `null`.
+    fileprivate func writeMembers(to writer: inout JSONWriter) {
+        writer.member("fence", json: fence.map { String($0) } ?? "null")
+        writer.member("held", held)
+        writer.nested("holder") { if let holder { $0.string(holder) } else { $0.null() } }
+        writer.member("ttl_ms", ttlMs)
+    }
+
+    package func write(to writer: inout JSONWriter) { writer.object { writeMembers(to: &$0) } }
+}
+
+extension EventResponse {
+    package func write(to writer: inout JSONWriter) {
+        writer.object { writer in
+            writer.nested("event") { writer in
+                guard let event else { return writer.null() }
+                writer.object { writer in
+                    writer.member("id", event.id)
+                    writer.nested("record") { event.record.write(to: &$0) }
+                    writer.member("repeat", event.repeat)
+                }
+            }
+            lease.writeMembers(to: &writer)
+        }
+    }
+}
+
+/// The response to `GET /v1/leases`.
+public struct LeasesView: Codable, Sendable {
+    /// One service of a site.
+    public struct Lease: Codable, Sendable {
+        /// The lease's name.
+        public var name: String
+        /// `held`, `vacant`, or `unknown` if the responding server has no recent news.
+        public var state: String
+        /// The holder's server as `SITE/NAME`, or the last known one if the state is `unknown`.
+        public var holder: String?
+        /// The latest fencing number.
+        public var fence: UInt64
+        /// The namespace that the service consumes, if any.
+        public var namespace: String?
+        /// At most this many events wait; nil unless a consumer holds the lease.
+        public var backlog: UInt64?
+        /// The events that are set aside.
+        public var failed: [FailedEvent] = []
+
+        package init(name: String, state: String, holder: String?, fence: UInt64) {
+            self.name = name
+            self.state = state
+            self.holder = holder
+            self.fence = fence
+        }
+    }
+
+    /// An event whose handler keeps failing.
+    public struct FailedEvent: Codable, Sendable {
+        /// The event's ID.
+        public var id: String
+        /// Its key, if the record still exists and the client may read it.
+        public var key: String?
+        /// The handler's last error. Only the holder's server knows it.
+        public var error: String?
+
+        package init(id: String, key: String?, error: String?) {
+            self.id = id
+            self.key = key
+            self.error = error
+        }
+    }
+
+    /// The API version.
+    public var v: Int = meshAPIVersion
+    /// Sorted by name.
+    public var leases: [Lease]
+
+    package init(leases: [Lease]) { self.leases = leases }
+}

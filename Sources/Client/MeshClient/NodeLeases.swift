@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+public import MeshAPI
+
+#if canImport(FoundationEssentials)
+    internal import FoundationEssentials
+#else
+    internal import Foundation
+#endif
+
+/// The single requests of a service that runs once per site. They need the grant `_leases:w`.
+extension NodeClient {
+    /// Claims or renews a lease. Repeat this every 500 ms.
+    public func renewLease(_ name: String, _ request: LeaseRequest) async throws -> LeaseState {
+        try await send("POST", Self.leasePath(name), body: Array(try MeshJSON.encode(request)))
+    }
+
+    /// Ends an instance's lease, or withdraws its claim.
+    public func releaseLease(_ name: String, instance: String) async throws {
+        let path: String = Self.leasePath(name) + "?instance=\(Path.escape(instance))"
+        _ = try await connection.perform(APICall(method: "DELETE", path: path))
+    }
+
+    /// Renews a lease, reports the previous event, and waits up to a second for the next.
+    public func nextEvent(_ name: String, _ request: EventRequest) async throws -> EventResponse {
+        let body = Array(try MeshJSON.encode(request))
+        var call = APICall("POST", Self.leasePath(name) + "/events", json: body)
+        call.wait = .seconds(1)
+        return try Self.decode(try await connection.perform(call))
+    }
+
+    /// Lists the leases of this server's site, or at the centre those of another.
+    public func leases(site: String? = nil) async throws -> LeasesView {
+        try await get("/v1/leases" + Path.site(site))
+    }
+
+    package func retireService(_ name: String, site: String?) async throws {
+        let path: String = Self.leasePath(name) + "/records" + Path.site(site)
+        _ = try await connection.perform(APICall(method: "DELETE", path: path))
+    }
+
+    package func dropEvent(_ id: String, of name: String, site: String?) async throws {
+        let path: String = Self.leasePath(name) + "/events/\(Path.escape(id))" + Path.site(site)
+        _ = try await connection.perform(APICall(method: "DELETE", path: path))
+    }
+
+    private static func leasePath(_ name: String) -> String { "/v1/leases/\(Path.escape(name))" }
+}

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshAPI
+internal import MeshCore
+internal import MeshHealth
+internal import MeshReplication
+internal import MeshRules
+internal import MeshRuntime
+internal import MeshStore
+internal import MeshTrust
+internal import Synchronization
+
+/// Runs the `ConsumerQueue` of one holder, and prepares its progress for storing. Blocks on the disk.
+final class EventConsumer: Sendable {
+    private struct State {
+        var queue: ConsumerQueue
+        /// Errors may quote a record, so they stay out of the store and of the log.
+        var errors: [String: String] = [:]
+        var saved: EventProgress?
+        /// The neighbours are known to have this server's records up to here.
+        var confirmed: FeedPosition = .beginning
+    }
+
+    private static let errorLengthMax: Int = 500
+    private static let confirmationTimeout: Duration = .milliseconds(500)
+
+    let fence: UInt64
+    let reader: EventReader
+    private let state: Mutex<State>
+    private var store: StoreReader { reader.records.writer.reader }
+
+    init(_ reader: EventReader, record: LeaseRecord) throws {
+        let own: NodeID = reader.records.writer.reader.identity.certificate.node
+        let queue = ConsumerQueue(own: own, record: record, progress: try reader.storedProgress())
+        self.reader = reader
+        fence = record.fence
+        state = Mutex(State(queue: queue))
+    }
+
+    var needsBarriers: Bool { state.withLock { $0.queue.needsBarriers } }
+
+    func error(of id: String) -> String? { state.withLock { $0.errors[id] } }
+
+    func report(_ request: EventRequest, now: Instant) {
+        state.withLock { state in
+            if let id = request.done { state.queue.report(id, isDone: true, now: now) }
+            guard let failure = request.failed else { return }
+            state.queue.report(failure.id, isDone: false, now: now)
+            let isLong: Bool = failure.error.unicodeScalars.count > Self.errorLengthMax
+            let start = String.UnicodeScalarView(
+                failure.error.unicodeScalars.prefix(Self.errorLengthMax))
+            state.errors[failure.id] = String(start) + (isLong ? "…" : "")
+            let ids: [String] = state.queue.progress.failed.map(\.id)
+            state.errors = state.errors.filter { ids.contains($0.key) }
+        }
+    }
+
+    func next(reach: SiteReach, now: Instant) throws -> (record: MeshRecord, isRepeat: Bool)? {
+        try state.withLock { state -> (record: MeshRecord, isRepeat: Bool)? in
+            var others: [NodeID: LeaseRecord] = try reader.records.all()[reader.name] ?? [:]
+            others[store.identity.certificate.node] = nil
+            guard
+                let next = try state.queue.next(
+                    from: reader, others: others, reach: reach, now: now)
+            else { return nil }
+            return (record: next.event.payload, isRepeat: next.isRepeat)
+        }
+    }
+
+    /// Gives up the failed events that an operator has dropped, and measures the rest.
+    func survey() throws -> ServiceFacts {
+        try state.withLock { state -> ServiceFacts in
+            for place in state.queue.progress.failed
+            where try reader.records.isDropped(place.id, of: reader.name) {
+                state.queue.drop(place)
+            }
+            var facts = ServiceFacts(name: reader.name)
+            facts.backlog = try reader.backlog(after: state.queue.progress.done)
+            facts.failed = state.queue.progress.failed.count
+            return facts
+        }
+    }
+
+    /// Returns the progress for the lease's record, or nil if that should stay as it is.
+    ///
+    /// Progress must not outlive what the handler wrote, which is in other logs. So the neighbours
+    /// that respond must first confirm every namespace that has changed.
+    func progressToStore(confirmedBy neighbours: Int, _ confirmer: Confirmer) async throws
+        -> EventProgress?
+    {
+        let before: State = state.withLock { $0 }
+        let progress: EventProgress = before.queue.progress
+        guard progress != before.saved else { return nil }
+        let end: FeedPosition = store.lastPosition
+        let certificate: Certificate = store.fleetConfig.certificate
+        let changed: [Scope] = try store.scopes().filter {
+            !$0.isBuiltIn && certificate.allows(.read, $0)
+                && store.skipUnchanged($0.namespace, after: before.confirmed) < end
+        }
+        let pending = PendingRequest(
+            parts: changed.map { PendingRequest.Part(scope: $0, dots: []) }, time: nil)
+        let level: AckLevel = neighbours == 0 ? .local : .site(neighbours + 1)
+        let isConfirmed: Bool = await withCheckedContinuation { continuation in
+            confirmer.confirm(pending, at: level, within: Self.confirmationTimeout) {
+                continuation.resume(returning: $0.isMet)
+            }
+        }
+        guard isConfirmed else { return nil }
+        let recent: EventProgress = try await reader.records.shorten(progress, of: reader.name)
+        state.withLock { state in
+            state.saved = progress
+            state.confirmed = end
+        }
+        return recent
+    }
+}

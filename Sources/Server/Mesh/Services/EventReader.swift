@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshRuntime
+internal import MeshStore
+
+/// Reads a service's events from the logs of one scope, in the order of their arrival here.
+///
+/// A sequence number per log is valid at every server, so the reader needs no cursor.
+struct EventReader: EventSource, Sendable {
+    typealias Payload = MeshRecord
+    private typealias Row = (version: RecordVersion, position: FeedPosition)
+
+    private struct Logs: Sendable {
+        var byTag: [String: (name: LogName, end: UInt64)] = [:]
+    }
+
+    /// Bounds the time in one snapshot. The next call continues.
+    private static let skippedMax: Int = 2048
+
+    let records: LeaseRecords
+    let name: String
+    let scope: Scope
+    private let prefix: [UInt8]
+
+    private var store: StoreReader { records.writer.reader }
+    var scopes: [Scope] { [scope, records.scope] }
+
+    init(_ name: String, source: LeaseRecord.Source, records: LeaseRecords) throws {
+        let resolver = ScopeResolver(store: records.writer.reader)
+        _ = try resolver.applicationPolicy(of: source.namespace)
+        scope = try resolver.scope(of: source.namespace, site: records.site)
+        prefix = Array(source.prefix.utf8)
+        self.name = name
+        self.records = records
+    }
+
+    func storedProgress() throws -> EventProgress { try records.progress(of: name) }
+
+    func ends() throws -> [String: UInt64] { try logs().byTag.mapValues { $0.end } }
+
+    func next(after done: inout [String: UInt64]) throws -> SourceEvent<MeshRecord>? {
+        let logs: Logs = try self.logs()
+        // The read throws at its end if it has passed over a corrupt row.
+        var passed: [String: UInt64] = done
+        let found = try store.read(allOf: scope) { snapshot -> SourceEvent<MeshRecord>? in
+            for _ in 0..<Self.skippedMax {
+                guard let row = try earliest(after: &passed, in: logs, snapshot) else { break }
+                if let event = try event(of: row, after: passed, snapshot) { return event }
+                passed[Self.tag(of: row.version.dot.author)] = row.version.dot.sequence
+            }
+            return nil
+        }
+        done = passed
+        return found
+    }
+
+    func event(at place: EventPlace) throws -> SourceEvent<MeshRecord>? {
+        guard let log = try logs().byTag[place.log], place.sequence > 0 else { return nil }
+        return try store.read(allOf: scope) { snapshot -> SourceEvent<MeshRecord>? in
+            let rows = try snapshot.liveRecords(of: log.name, after: place.sequence - 1, limit: 1)
+            guard let row = rows.first, row.version.dot.sequence == place.sequence else {
+                return nil
+            }
+            return try event(of: row, after: nil, snapshot)
+        }
+    }
+
+    /// The count is an upper bound: it includes superseded records and keys outside the prefix.
+    func backlog(after done: [String: UInt64]) throws -> (count: UInt64, age: Duration) {
+        let logs: Logs = try self.logs()
+        var passed: [String: UInt64] = done
+        let oldest: Row? = try store.read { try earliest(after: &passed, in: logs, $0) }
+        var count: UInt64 = 0
+        for (tag, log) in logs.byTag { count &+= log.end - min(log.end, passed[tag] ?? 0) }
+        return (count: count, age: oldest?.position.age(at: store.nowMs) ?? .zero)
+    }
+
+    private func logs() throws -> Logs {
+        try store.cached(from: scope) { () throws -> Logs in
+            var logs = Logs()
+            for (log, head) in try store.read({ try $0.heads(in: scope, limit: .max) }) {
+                logs.byTag[Self.tag(of: log.author)] = (name: log, end: head.frontier)
+            }
+            return logs
+        }
+    }
+
+    /// Advances `done` to the end of each log that has no further live record.
+    private func earliest(
+        after done: inout [String: UInt64], in logs: Logs, _ snapshot: any RecordSnapshot
+    ) throws -> Row? {
+        var rows: [Row] = []
+        for (tag, log) in logs.byTag {
+            let last: UInt64 = done[tag] ?? 0
+            guard last < log.end else { continue }
+            let row: Row? = try snapshot.liveRecords(of: log.name, after: last, limit: 1).first
+            if let row, row.version.dot.sequence <= log.end {
+                rows.append(row)
+            } else {
+                done[tag] = log.end
+            }
+        }
+        return rows.min { $0.position < $1.position }
+    }
+
+    /// - Parameter done: if given, a record is no event if another one of its key stands for it.
+    private func event(
+        of row: Row, after done: [String: UInt64]?, _ snapshot: any RecordSnapshot
+    ) throws -> SourceEvent<MeshRecord>? {
+        let version = StoredVersion(row.version, at: row.position)
+        let key: RecordKey = version.record.key
+        guard key.utf8.starts(with: prefix), !FilePart.isPart(key) else { return nil }
+        let state = KeyState(
+            key, positioned: try snapshot.versions(of: KeyName(scope: scope, key: key)))
+        if let done {
+            func isDone(_ other: StoredVersion) -> Bool {
+                other.dot.sequence <= (done[Self.tag(of: other.dot.author)] ?? 0)
+            }
+            let isDue: Bool = ScopeFollower.needsEvent(
+                version, among: state.stored, wasSent: isDone, comesLater: { !isDone($0) })
+            guard isDue else { return nil }
+        }
+        let shown: StoredVersion = state.feedVersion(for: version)
+        var record = MeshRecord(shown, of: state, in: scope, epoch: store.epoch)
+        record.position = row.position
+        record.cause = version.dot
+        let parts: [StoredVersion] = state.stored.filter {
+            version.merge != .log || state.shown(for: $0).dot == shown.dot
+        }
+        return SourceEvent(
+            place: EventPlace(
+                id: record.eventID, log: Self.tag(of: version.dot.author),
+                sequence: version.dot.sequence),
+            records: parts.map {
+                (
+                    author: $0.dot.author.node, log: Self.tag(of: $0.dot.author),
+                    sequence: $0.dot.sequence
+                )
+            }, payload: record)
+    }
+
+    private static func tag(of author: Author) -> String {
+        "\(author.node.description.prefix(16)).\(String(author.generation.value, radix: 36))"
+    }
+}
