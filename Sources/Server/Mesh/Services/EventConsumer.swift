@@ -10,7 +10,7 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Runs the `ConsumerQueue` of one holder, and prepares its progress for storing. Blocks on the disk.
+/// Runs one holder's `ConsumerQueue`, and prepares its progress for storing. Blocks on the disk.
 final class EventConsumer: Sendable {
     private struct State {
         var queue: ConsumerQueue
