@@ -28,6 +28,11 @@ def test_a_server_that_catches_up_slowly_sells_no_seat_twice(command, fault):
     command("cluster/chaos", "--seats", 2000, "--fault", fault)
 
 
+def test_a_service_prices_each_order_once(command):
+    short = ["--services=1", "--fault=kill-both", "--fault=split"]
+    command("cluster/chaos", *(["--services"] if is_release_check() else short))
+
+
 def test_a_takeover_and_a_split_match_the_model(command):
     command(*OPERATIONS, "--replay", SEQUENCES / "takeover-and-split.ops")
 

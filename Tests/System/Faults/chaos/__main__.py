@@ -30,7 +30,7 @@ EXAMPLES = 5
 
 
 def parse() -> argparse.Namespace:
-    epilog = "The other modes are 'cluster/chaos --operations' and 'cluster/chaos --seats'; each has a --help."
+    epilog = "The other modes are --operations, --seats and --services; each has a --help."
     parser = argparse.ArgumentParser(prog="cluster/chaos", description=__doc__, epilog=epilog)
     add = parser.add_argument
     add("--sales", type=int, default=2000, metavar="N", help="run for at least N sales (default 2000)")
