@@ -143,6 +143,6 @@ struct EventReader: EventSource, Sendable {
     }
 
     private static func tag(of author: Author) -> String {
-        "\(author.node.description.prefix(16)).\(String(author.generation.value, radix: 36))"
+        "\(author.node.description.prefix(16)).\(String(author.generation.value, radix: 16))"
     }
 }

@@ -17,8 +17,10 @@ struct LeaseRecords: Sendable {
 
     static let prefix: String = "lease/"
     private static let keysMax: Int = 4096
-    /// Each reboot adds a log. Beyond this many, they move to a record that is rarely written.
+    /// Each reboot adds a log. Beyond this many, they move to an archive.
     private static let recentLogsMax: Int = 8
+    /// The last digit of a log's tag selects its part of the archive, which holds 1,300 logs.
+    private static let archiveParts: String = "0123456789abcdef"
 
     let writer: StoreWriter
     let site: String
@@ -59,9 +61,9 @@ struct LeaseRecords: Sendable {
         var merged = EventProgress()
         for (node, _) in try all()[name] ?? [:] {
             // The archive is read first, because it must not be newer than the lease record.
-            let older: EventProgress = try archive(of: name).value(of: node, at: site)
+            let older: [String: UInt64] = try archived(of: name, by: node)
             guard var progress: EventProgress = try all()[name]?[node]?.progress else { continue }
-            progress.done.merge(older.done) { max($0, $1) }
+            progress.done.merge(older) { max($0, $1) }
             merged.merge(progress)
         }
         return merged
@@ -69,16 +71,20 @@ struct LeaseRecords: Sendable {
 
     /// Returns the part of this server's progress that its archive lacks, after updating that.
     func shorten(_ progress: EventProgress, of name: String) async throws -> EventProgress {
-        let archived: [String: UInt64] = try archive(of: name).own.done
+        let own: NodeID = store.identity.certificate.node
+        var older: [String: UInt64] = try archived(of: name, by: own)
         var recent: EventProgress = progress
-        recent.done = progress.done.filter { archived[$0.key] != $0.value }
+        recent.done = progress.done.filter { older[$0.key] != $0.value }
         guard recent.done.count > Self.recentLogsMax else { return recent }
         // The archive must not cover a failed event that the stored lease record does not list.
-        var older = EventProgress()
-        let stored: EventProgress? = try all()[name]?[store.identity.certificate.node]?.progress
-        older.done = archived.merging(stored?.done ?? [:]) { max($0, $1) }
-        try await archive(of: name).publish(older)
-        recent.done = progress.done.filter { older.done[$0.key] != $0.value }
+        let stored: EventProgress? = try all()[name]?[own]?.progress
+        older.merge(stored?.done ?? [:]) { max($0, $1) }
+        for digit in Self.archiveParts {
+            var part = EventProgress()
+            part.done = older.filter { $0.key.last == digit }
+            try await archive(of: name, part: digit).publish(part)
+        }
+        recent.done = progress.done.filter { older[$0.key] != $0.value }
         return recent
     }
 
@@ -100,8 +106,17 @@ struct LeaseRecords: Sendable {
         try await writer.write(states.map { Write(.delete, $0.key, body: []) }, in: scope)
     }
 
-    private func archive(of name: String) -> StatusRecords<EventProgress> {
-        StatusRecords(writer: writer, prefix: "lease-done/\(name)/", empty: EventProgress())
+    private func archived(of name: String, by node: NodeID) throws -> [String: UInt64] {
+        var done: [String: UInt64] = [:]
+        for digit in Self.archiveParts {
+            let part: EventProgress = try archive(of: name, part: digit).value(of: node, at: site)
+            done.merge(part.done) { max($0, $1) }
+        }
+        return done
+    }
+
+    private func archive(of name: String, part: Character) -> StatusRecords<EventProgress> {
+        StatusRecords(writer: writer, prefix: "lease-done/\(name)/\(part)/", empty: EventProgress())
     }
 
     private func list(_ prefix: String) throws -> [KeyState] {

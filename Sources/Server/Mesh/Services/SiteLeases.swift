@@ -95,6 +95,9 @@ package final class SiteLeases: Sendable {
         let claim = LeaseRequest(instance: request.instance, majority: request.majority ?? false)
         let source = LeaseRecord.Source(namespace: request.namespace, prefix: request.prefix ?? "")
         try await admit(name, claim, as: access)
+        guard source.prefix.utf8.count <= RecordKey.byteCountMax else {
+            throw MeshError(.badKey, "'prefix' is longer than any key")
+        }
         try access.requireReading(source.namespace, Array(source.prefix.utf8))
         let reader = try EventReader(name, source: source, records: records)
         try register(source, of: name, owner: access.owner)
