@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 import { checkETag, resemblesCondition } from './conditions.js';
 
-const commonOptions = [
-  'ack', 'wait', 'ifMatch', 'ifAbsent', 'idempotencyKey', 'idempotency', 'retry', 'origin',
-  'timeout', 'site',
-];
+const commonOptions =
+  ['ack', 'wait', 'ifMatch', 'ifAbsent', 'idempotencyKey', 'retry', 'origin', 'timeout', 'site'];
 // The server refuses those that do not apply to an operation.
 const fileOptions = [...commonOptions, 'contentType', 'ttl', 'series'];
 const recordOptions = [...fileOptions, 'queue'];

@@ -160,8 +160,8 @@ export class Site {
     const consumer = {
       selection: { namespace, prefix },
       handler,
-      write: (writes, { id, repeat }) => this.batch(writes,
-        { idempotencyKey: `${name}/${id}`, idempotency: 'key', retry: repeat, queue: false }),
+      write: (writes, { id, repeat }) => this.#writeNow(this.#batchRequest(writes),
+        { idempotencyKey: `${name}/${id}`, retry: repeat }, { 'Mesh-Idempotency': 'key' }),
       onerror: onerror ?? ((error, { key }) => this.#warn(`${name} failed on ${key}: ${error}`)),
     };
     const isStopped = () => signal?.aborted || this.#life.signal.aborted;
@@ -201,9 +201,7 @@ export class Site {
 
   /** @type {Api.Site['batch']} */
   async batch(writes, options) {
-    const checked = writes?.map?.(write => checkBatchWrite(write, this.#failover.settings.warn));
-    const request = { method: 'POST', path: '/v1/batch', value: { writes: checked ?? writes } };
-    return this.#write(request, this.#check('batch', options));
+    return this.#write(this.#batchRequest(writes), this.#check('batch', options));
   }
 
   /** @type {Api.Site['putFile']} */
@@ -278,6 +276,12 @@ export class Site {
   /** @type {Api.Site['forget']} */
   forget(write) { return this.discard(write); }
 
+  /** @param {Api.BatchWrite[]} writes */
+  #batchRequest(writes) {
+    const checked = writes?.map?.(write => checkBatchWrite(write, this.#failover.settings.warn));
+    return { method: 'POST', path: '/v1/batch', value: { writes: checked ?? writes } };
+  }
+
   /** @param {WriteRequest} request @param {Api.PutOptions & Api.Queueing} options */
   #write(request, options) {
     if (!(options.queue ?? this.#queue)) return this.#writeNow(request, options);
@@ -287,9 +291,13 @@ export class Site {
     return this.#queue.submit(write, timeout);
   }
 
-  /** @param {WriteRequest} request @param {Api.PutOptions} options */
-  #writeNow(request, options) {
-    const delivery = new Delivery(this.#failover, prepareWrite(request, options));
+  /**
+   * @param {WriteRequest} request
+   * @param {Api.PutOptions} options
+   * @param {Call['headers']} [headers]
+   */
+  #writeNow(request, options, headers) {
+    const delivery = new Delivery(this.#failover, prepareWrite(request, options), headers);
     return delivery.send(Number(options.timeout ?? this.#failover.settings.timeout));
   }
 

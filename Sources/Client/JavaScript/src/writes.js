@@ -49,13 +49,12 @@ export function prepareWrite({ method, path, value }, options) {
     match,
     ifAbsent,
     origin: options.origin,
-    idempotency: options.idempotency,
     skipUnchanged: options.skipUnchanged,
     body,
     delay: waitMilliseconds(wait ?? '500ms'),
     isShared: options.retry ?? Boolean(idempotencyKey),
   };
-  for (const field of [write.type, write.name, match, write.origin, write.idempotency]) {
+  for (const field of [write.type, write.name, match, write.origin]) {
     new Headers({ field: field ?? '' });
   }
   return write;
@@ -65,11 +64,17 @@ export function prepareWrite({ method, path, value }, options) {
 export class Delivery {
   #failover;
   #write;
+  #headers;
   #attempts = new Attempts();
 
-  /** @param {Failover} failover @param {Api.StoredWrite} write */
-  constructor(failover, write) {
+  /**
+   * @param {Failover} failover
+   * @param {Api.StoredWrite} write
+   * @param {Call['headers']} [headers] those that a stored write cannot have
+   */
+  constructor(failover, write, headers) {
     this.#failover = failover;
+    this.#headers = headers;
     this.#write = write;
     /** Whether another page or process may have sent the write. */
     this.isShared = Boolean(write.isShared);
@@ -114,11 +119,11 @@ export class Delivery {
   #call() {
     const { name, method, path, type, match, ifAbsent, body, delay } = this.#write;
     const headers = {
+      ...this.#headers,
       'Idempotency-Key': name,
       'Content-Type': body === null ? null : type,
       'If-Match': match,
       'If-None-Match': ifAbsent ? '*' : null,
-      'Mesh-Idempotency': this.#write.idempotency,
       'Mesh-Origin': this.#write.origin,
       Prefer: this.#write.skipUnchanged ? 'skip-unchanged' : null,
     };

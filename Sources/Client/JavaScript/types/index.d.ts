@@ -258,8 +258,6 @@ export interface WriteOptions extends AtSite {
   wait?: string;
   /** By default, the key is random. */
   idempotencyKey?: string;
-  /** With 'key', another request under the same key is a replay, and not a mistake. */
-  idempotency?: 'key';
   /** Whether the write may have been sent before. This is assumed if a key is given. */
   retry?: boolean;
   /** Marks the write in the feed. An increment takes no mark. */
@@ -503,7 +501,6 @@ export interface StoredWrite {
   body: string | Blob | null;
   ifAbsent?: boolean;
   origin?: string;
-  idempotency?: 'key';
   skipUnchanged?: boolean;
   delay?: number;
   id?: string;
