@@ -4,6 +4,7 @@ internal import FoundationEssentials
 package import MeshAPI
 internal import MeshCore
 internal import MeshCrypto
+internal import MeshEngine
 internal import MeshHealth
 internal import MeshMembership
 internal import MeshReplication
