@@ -132,6 +132,7 @@ package struct LeaseElection: Sendable {
     ) {
         guard reach.isCurrent(at: now) else { return }
         expire(reach: reach, now: now)
+        if instances.isEmpty { record.owner = nil }
         var neighbours: [NodeID: LeaseRecord] = [:]
         for node in reach.present { neighbours[node] = others[node] ?? LeaseRecord() }
         record.acknowledge(others)
@@ -186,6 +187,5 @@ package struct LeaseElection: Sendable {
         let ids: [String] = candidates(reach: reach, now: now).map(\.id)
         if let id = holder, !ids.contains(id) { holder = nil }
         if ids.isEmpty { record.claim = nil }
-        if instances.isEmpty { record.owner = nil }
     }
 }
