@@ -115,8 +115,7 @@ package struct Engine {
         case .dialFailed, .dialAvoided, .mayDial, .listening:
             topology.dialler.handle(input, links: links, membership: &membership, now: now, &out)
         case .networkChanged: networkChanged(now)
-        case .pingNeighbours:
-            for link in links.filter(\.isSameSite) { checkLiveness(of: link, isUrgent: true, now) }
+        case .pingNeighbours: membership.pingNeighbours(now: now)
 
         case .committed(let messages): for message in messages { didCommit(message, now) }
         case .ingested(let id, let request, let result):

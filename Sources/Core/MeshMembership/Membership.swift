@@ -249,6 +249,11 @@ package struct Membership: Sendable {
         _ = table.updateLastHeard(with: node, now: now)
     }
 
+    /// Makes the silence of a linked neighbour show sooner than the routine probes would.
+    package mutating func pingNeighbours(now: Instant) {
+        perform(detector.pingNeighbours(peers: peers, now: now), now: now)
+    }
+
     /// Records a member's response to this node, which shows that both directions work.
     package mutating func responded(_ node: NodeID, now: Instant) {
         detector.recordAuthenticContact(of: node, now: now)
@@ -259,8 +264,7 @@ package struct Membership: Sendable {
     /// ping also casts doubt on every member that is reached through `node`.
     package mutating func setSilence(_ node: NodeID, isSilent: Bool, now: Instant) {
         guard let member = table[node], !table.isSameSite(member) else { return }
-        let hasChanged: Bool = remote.setSilent(node, isSilent)
-        guard hasChanged else { return }
+        guard remote.setSilent(node, isSilent) else { return }
         for subject in [node] + remote.subjects(reportedBy: node) {
             reassessRemote(subject, now: now)
         }

@@ -386,6 +386,27 @@ private let mesh: MeshID = TestMesh.bytes(9, 9)
 }
 
 @Suite struct `The local health multiplier` {
+    @Test func `recovers from a pause while neighbours are pinged, so that silence shows soon`() {
+        var membership = Membership(
+            .init(key: key(1), mesh: mesh, site: "s1", isCentral: false),
+            incarnation: Incarnation(1), port: 7374, seed: 1, now: at(0))
+        let neighbour: NodeID = key(2).publicKey.node
+        membership.admit(neighbour, site: "s1", isCentral: false, now: at(0))
+        membership.linked(neighbour, host: "b", now: at(0))
+        // The process is paused until 10 s, and the neighbour falls silent at 15 s.
+        var states: [Member.State?] = []
+        for tick in 40...68 {
+            let now: Instant = at(Double(tick) / 4)
+            if tick <= 60 { membership.responded(neighbour, now: now) }
+            membership.tick(now)
+            membership.pingNeighbours(now: now)
+            _ = membership.takeEffects()
+            if tick == 60 || tick == 68 { states.append(membership.member(neighbour)?.state) }
+        }
+        let expected: [Member.State?] = [.alive, .suspect]
+        #expect(states == expected)
+    }
+
     @Test func `lengthens timeouts, and stays within its bounds`() {
         var health = LocalHealth(scoreMax: 3)
         #expect(health.scaled(.seconds(1)) == .seconds(1))

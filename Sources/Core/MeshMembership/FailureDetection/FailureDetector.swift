@@ -145,6 +145,22 @@ struct FailureDetector: Sendable {
         return actions
     }
 
+    /// Pings the linked neighbours, and probes at once those that have been silent for a period.
+    ///
+    /// Neighbours that are always heard get no routine probe, so their pongs must restore the
+    /// local health instead.
+    mutating func pingNeighbours(peers: Peers, now: Instant) -> [Action] {
+        let period: Duration = tuning.period
+        let linked: [NodeID] = peers.table.siteMembers { $0.isLinked }
+        let silent: [NodeID] = peers.table.siteMembers {
+            $0.isLinked && $0.state == .alive && !$0.wasHeard(within: period, now: now)
+        }
+        if silent.isEmpty, !linked.isEmpty { health.adjust(by: -1) }
+        var actions: [Action] = linked.map { Action.emit(.ping($0)) }
+        for node in silent { actions += probe(node, .urgent, peers: peers, now: now) }
+        return actions
+    }
+
     /// Skips members that were just heard, and suspects, which are probed continuously.
     private mutating func nextTarget(peers: Peers, now: Instant) -> NodeID? {
         // Search the rest of the current round, and then one new round.
