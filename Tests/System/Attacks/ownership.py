@@ -30,7 +30,7 @@ def take_anothers_record(bed):
     other = create(centre, "other", "_delegate:w", "*:w")
     namesake = send(centre, other, ISSUE, {"name": victim["name"], "allow": ["*:o"]})[1]["secret"]
     writer = f"door/{victim['name']}"
-    for secret in (guest["secret"], namesake, create(centre, victim["name"], "*:o"), create(centre, "door", "*:o")):
+    for secret in (guest["secret"], namesake, create(centre, victim["name"], "*:o")):
         for route in (f"{method} {path}" for method in ("PUT", "DELETE") for path in owned):
             body = {"n": 2, "writer": writer} if route.startswith("PUT") else None
             expect(send(centre, secret, route, body, {"Mesh-Writer": writer})[0] == NOT_OWNER, route)

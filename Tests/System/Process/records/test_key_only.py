@@ -79,7 +79,8 @@ def test_attempts_on_both_sides_of_a_split_count_once(centre):
     for node in (one, two, centre):
         eventually(lambda node=node: total(node) == [[cents]], "the same sale in the index")
         assert [record["value"] for record in node.get("sales?site=s1").json()["records"]] == [{"cents": cents}]
-        lines = map(json.loads, node.get("/v1/changes?namespace=sales&follow=false").body.splitlines())
+        feed = node.get("/v1/changes?namespace=sales&follow=false", {"Accept": "application/x-ndjson"})
+        lines = map(json.loads, feed.body.splitlines())
         assert [line["value"] for line in lines if "key" in line] == [{"cents": cents}]
 
 
@@ -87,9 +88,10 @@ def test_attempts_on_both_sides_of_a_split_count_once(centre):
 def test_an_old_centre_replicates_both_attempts_and_counts_one_increment(centre):
     one, two = sell_on_both_sides(centre)
     one.start()
+    centre.start()
     old = centre.mesh.join("old")
     old.programs = old_programs("a2088b0d")
-    old.start(f"--mesh-seeds={one.address},{two.address}")
+    old.start(f"--mesh-seeds={centre.address},{one.address},{two.address}")
     path = "/v1/records/takings/today?site=s1"
     eventually(lambda: old.http("GET", path).json().get("value") == takings(one) == takings(two) < 920, "one amount")
-    eventually(lambda: len(old.http("GET", "/v1/records/sales?site=s1").json()["records"]) == 2, "both entries")
+    eventually(lambda: len(old.http("GET", "/v1/records/sales?site=s1").json().get("records", [])) == 2, "both entries")
