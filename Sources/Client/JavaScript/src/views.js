@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The two kinds of live result. See `View` in internal.d.ts.
+import { Refused } from './errors.js';
 import { feedCall, readEvents } from './feed.js';
 import { namespacePath } from './paths.js';
 import { joinPages, jsonQuery, listPages, Page, runQuery } from './reads.js';
@@ -53,6 +54,11 @@ export class ListView {
       }
     }
     const { namespace, prefix } = this.#range;
+    // A list would call such a name unknown, as though it could still be created.
+    if (!/^[a-z0-9_][a-z0-9_-]{0,62}$/.test(namespace)) {
+      const detail = `'${namespace}' is not a valid namespace name`;
+      throw new Refused({ code: 'bad_namespace', detail }, 400);
+    }
     this.#cursor = undefined;
     const records = await joinPages(listPages(this.#failover, namespace, { prefix, ...routing }));
     this.#records.clear();
