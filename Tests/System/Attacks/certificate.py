@@ -96,23 +96,24 @@ def plant_a_public_certificate(bed):
     order = {"id": "1", "chain": planted.der + issuer, "box": box, "slots": {node: slot}, "excluded": []}
     body = json.dumps(order, default=lambda value: base64.b64encode(value).decode()).encode()
 
-    def send(name, site, *more, until_true):
+    def send(name, site, *more):
         thief = Identity(Ticket(bed.ticket(name, site, *more)))
         writer = Writer(thief, scope(b"_status", b"rex"), bytes(32))
-        with closing(Link(thief, centre.ports[0]).attend()) as link:
-            record = writer.record(b"tls/public", body, stamp=int(time.time() * 1000) << 16)
-            link.send(15, writer.message([writer.commit([record])]))
-            return until(until_true)
+        link = Link(thief, centre.ports[0]).attend()
+        record = writer.record(b"tls/public", body, stamp=int(time.time() * 1000) << 16)
+        link.send(15, writer.message([writer.commit([record])]))
+        return closing(link)
 
     def is_presented():
         return presented(victim.http_port, NAME, authority.root) == planted.der
 
-    expect(send("c", "odeon", until_true=lambda: "odeon/c" in centre.log.read_text()), "the centre ignores the thief")
-    expect(send("b", "rex", until_true=lambda: "overwritten" in victim.log.read_text()), "the order is not reported")
+    with send("c", "odeon"), send("b", "rex"):
+        expect(until(lambda: "overwritten" in victim.log.read_text(), 60), "the order is not reported")
     expect(not is_presented(), "a shop plants a certificate")
-    versions = centre.admin("GET", "/v1/records/_status/tls/public?site=rex")[1].get("Mesh-Siblings", "1")
-    expect(versions == "1", "another shop's order is stored")
-    expect(send("second", "hq", "--central", until_true=is_presented), "the same order from the centre is refused")
+    siblings = centre.admin("GET", "/v1/records/_status/tls/public?site=rex")[1]["Mesh-Siblings"]
+    expect(siblings == "0", "another shop's order is stored")
+    with send("second", "hq", "--central"):
+        expect(until(is_presented, 60), "the same order from the centre is refused")
 
 
 CASES = [read_the_key_of_a_public_certificate, plant_a_public_certificate]

@@ -122,5 +122,5 @@ def test_what_cannot_work_is_refused_or_reported(cinema):
     assert "only a central" in a.ctl("site", "public-certificate", "rex", *good.flags, check=False).stderr
     assert cinema.command().returncode == ExitCode.NOT_FOUND
 
-    cinema.start("b", "--http-plaintext=true")
+    cinema.start("b", "--http-plaintext")
     assert cinema.states(*clashing.flags, "--force") == (ExitCode.DEGRADED, {"a": "installed", "b": "failed"})
