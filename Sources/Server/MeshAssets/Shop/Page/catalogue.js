@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Clothes by size and colour, with their prices and the stock here and at other shops.
 /* global setInterval */
-import { follow, shop } from './site.js';
+import { follow, isGuest, shop } from './site.js';
 import { $, capitalised, duration, h, money, show } from './view.js';
 
 // Each shop reports its stock at least every 5 s.
@@ -9,7 +9,9 @@ const STALE_MS = 12_000;
 
 const products = follow('products', draw);
 const prices = follow('prices', draw);
-const stock = follow('stock', draw);
+// Guests may not see each other's holds, so they read this shop's report instead.
+const stock = isGuest ? null : follow('stock', draw);
+const answers = isGuest ? null : follow('baskets', draw, 'holds/');
 const availability = follow('availability', draw);
 
 /** Prices arrive ahead of their time, so they also change while the shop is offline. */
@@ -32,6 +34,23 @@ export function article(sku) {
   return { sku, label: `${name}, ${colour}, ${size}`, cents: price(product).cents };
 }
 
+/** The reservations that the shop's service has confirmed. Their keys are holds/GUEST/SKU. */
+export function holds() {
+  return [...answers.values()].filter(({ value }) => value === 'held').map(({ key }) => {
+    const [, guest, ...sku] = key.split('/');
+    return { key, guest, sku: sku.join('/') };
+  });
+}
+
+export const isReserved = (sku) => holds().some((hold) => hold.sku === sku);
+
+/** The items here that nobody has reserved. A negative number calls for a recount. */
+export function free(sku) {
+  if (isGuest) return availability.has(shop) ? availability.get(shop).value[sku] ?? 0 : '?';
+  if (!stock.size) return '?';
+  return (stock.get(sku)?.value.value ?? 0) - holds().filter((hold) => hold.sku === sku).length;
+}
+
 function otherShops() {
   return [...availability.values()].filter(({ key }) => key !== shop).map((record) => {
     const age = Date.now() - record.written_ms;
@@ -41,7 +60,9 @@ function otherShops() {
 
 function sizeButton(sku) {
   const { label, cents } = article(sku);
-  const disabled = cents === undefined || !(stock.get(sku)?.value.value > 0);
+  // An item in the customer's hand exists whatever the count says, so only a hold stops the till.
+  const isOffered = free(sku) > 0 || !(isGuest || isReserved(sku));
+  const disabled = cents === undefined || !isOffered;
   return h('button', { value: sku, disabled, 'aria-label': `Add ${label}` }, sku.split('/')[1]);
 }
 
@@ -57,7 +78,7 @@ function card({ key, value: product }, size) {
     h('table', { 'aria-label': `Stock of ${product.name}, ${product.colour}` },
       h('tr', {}, h('td', {}, product.colour),
         skus.map((sku) => h('th', { scope: 'col' }, sizeButton(sku)))),
-      row({ name: 'Here' }, (sku) => (stock.size ? stock.get(sku)?.value.value : '?')),
+      row({ name: 'Here' }, free),
       otherShops().map((other) => row(other, (sku) => other.counts[sku]))));
 }
 

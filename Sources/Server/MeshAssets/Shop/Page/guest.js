@@ -1,27 +1,29 @@
 // SPDX-License-Identifier: Apache-2.0
-// A customer's reservations, guests/NAME/PRODUCT/SIZE. The token reaches no other basket.
+// A customer writes requests, wanted/NAME/SKU, and can only read the shop's answers, holds/NAME/SKU.
 /* global setInterval */
 import { article } from './catalogue.js';
-import { follow, site, token } from './site.js';
+import { follow, site, user } from './site.js';
 import { $, h, onButton, pickupCode, show } from './view.js';
 
-const STATES = {
-  wanted: ['warning', 'We are fetching it.'],
-  ready: ['success', `Ready. Show ${pickupCode(token.name)} at the till.`],
+const WAITING = ['warning', 'Waiting for the shop to confirm.'];
+const ANSWERS = {
+  held: ['success', `Ready. Show ${pickupCode(user.name)} at the till.`],
   declined: ['failure', 'Sorry, we cannot reserve it.'],
 };
 
-const prefix = `guests/${token.name}/`;
-const reservations = follow('baskets', draw, prefix);
+const prefix = `wanted/${user.name}/`;
+const requests = follow('baskets', draw, prefix);
+const answers = follow('baskets', draw, `holds/${user.name}/`);
 
 function draw() {
-  show($('#basket'), [...reservations.values()].map(({ key, value }) => {
-    const label = article(key.slice(prefix.length))?.label ?? '…';
-    const [kind, text] = STATES[value.state];
-    return h('li', {},
-      h('p', { class: 'line' }, h('span', {}, label),
-        h('button', { value: key, 'aria-label': `Remove ${label}` }, '×')),
-      h('p', { class: kind }, text));
+  const newestFirst = [...requests.values()].sort((a, b) => b.written_ms - a.written_ms);
+  show($('#basket'), newestFirst.map(({ key }) => {
+    const sku = key.slice(prefix.length);
+    const label = article(sku)?.label ?? '…';
+    const [kind, text] = ANSWERS[answers.get(`holds/${user.name}/${sku}`)?.value] ?? WAITING;
+    return h('li', { class: 'line' },
+      h('span', { class: kind }, h('b', {}, label), text),
+      h('button', { value: key, 'aria-label': `Remove ${label}` }, '×'));
   }));
 }
 
@@ -36,9 +38,9 @@ async function report(write) {
   }
 }
 
-onButton($('#products'), (sku) =>
-  report(site.put('baskets', prefix + sku, { state: 'wanted' }, { ifAbsent: true, ttl: '1h' })));
+// The token limits a request to an hour.
+onButton($('#products'), (sku) => report(site.put('baskets', prefix + sku, {}, { ifAbsent: true })));
 onButton($('#basket'), (key) => report(site.delete('baskets', key)));
-show($('#code'), pickupCode(token.name));
+show($('#code'), pickupCode(user.name));
 // The products may arrive after the reservations.
 setInterval(draw, 1000);

@@ -5,14 +5,15 @@ import { Site } from '/client.js';
 import { guestToken, kioskToken } from './token.js';
 import { $, capitalised, h, show } from './view.js';
 
-const isGuest = Boolean($('#guest'));
+export const isGuest = Boolean($('#guest'));
 addEventListener('hashchange', () => location.reload());
 
-export const token = isGuest ? await guestToken().catch(giveUp) : kioskToken();
-export const site = new Site({ token: token.secret, queue: !isGuest });
+export const user = isGuest ? await guestToken().catch(giveUp) : kioskToken();
+export const site = new Site({ token: user.token, queue: !isGuest });
 export let shop;
 
-if (!isGuest) navigator.serviceWorker?.register('worker.js', { type: 'module' });
+// Only a secure context has service workers.
+navigator.serviceWorker?.register('worker.js', { type: 'module' });
 
 function giveUp(error) {
   show($('#connection'), 'Not connected. Reload to try again.');

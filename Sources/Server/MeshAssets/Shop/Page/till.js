@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The basket and the sale. The client's queue keeps a sale until its outcome is known.
-/* global crypto, localStorage, sessionStorage, setInterval */
-import { article } from './catalogue.js';
+/* global localStorage, sessionStorage, setInterval */
+import { randomID } from '/client.js';
+import { article, free, holds, isReserved } from './catalogue.js';
 import { follow, site } from './site.js';
 import { $, h, money, onButton, receipt, show } from './view.js';
 
-const till = (sessionStorage.till ??= crypto.randomUUID());
+const till = (sessionStorage.till ??= randomID());
 const basket = follow('baskets', draw, `${till}/`);
 // The final outcomes since the cashier last pressed a button, by sale.
 const outcomes = new Map();
@@ -13,11 +14,16 @@ let pending = [];
 let refused = [];
 let payingID = null;
 
-/** One atomic batch stores the numbered receipt, takes the stock and empties the basket. */
-const writesOf = ({ id, at, items }) => [
+const keysOf = ({ key, hold }) => (hold ? [key, hold, hold.replace('holds', 'wanted')] : [key]);
+
+/**
+ * One atomic batch stores the numbered receipt, takes the stock, and ends the basket and its
+ * reservations. The goods are in the customer's hand, so the stock has no floor.
+ */
+const writesOf = ({ id, at, items }, limit) => [
   { op: 'put', namespace: 'sales', key: id, value: { at, items }, series: 'receipt' },
-  ...items.map(({ sku }) => ({ op: 'increment', namespace: 'stock', key: sku, by: -1, floor: 0 })),
-  ...items.map(({ key }) => ({ op: 'delete', namespace: 'baskets', key })),
+  ...items.map(({ sku }) => ({ op: 'increment', namespace: 'stock', key: sku, by: -1, ...limit })),
+  ...[...new Set(items.flatMap(keysOf))].map((key) => ({ op: 'delete', namespace: 'baskets', key })),
 ];
 const saleOf = ({ writes: [{ key, value }] }) => ({ id: key, ...value });
 const total = (items) => money(items.reduce((sum, item) => sum + item.cents, 0));
@@ -31,17 +37,20 @@ function whyNotSold({ items }, { code, problem, message, outcome, isOutcomeUnkno
   const detail = problem?.detail ?? message;
   if (isOutcomeUnknown || outcome === 'unknown') return `Perhaps sold; see the receipts: ${detail}`;
   const label = items.find(({ sku }) => sku === problem?.key)?.label ?? 'an item';
-  const reasons = {
-    floor: `Sold out: ${label}`,
-    outcome_unknown: 'Not sold: a server that does not respond holds some of this stock',
-  };
-  return `${reasons[code] ?? `Not sold: ${detail}`}. Nothing was charged.`;
+  return `${code === 'floor' ? `Sold out: ${label}` : `Not sold: ${detail}`}. Nothing was charged.`;
+}
+
+/** Finds an item that this sale would take from a customer who has reserved it. */
+function promisedToOthers(items) {
+  const unreserved = items.filter(({ hold }) => !holds().some(({ key }) => key === hold));
+  return unreserved.find(({ sku }) =>
+    isReserved(sku) && unreserved.filter((item) => item.sku === sku).length > free(sku));
 }
 
 /** Returns whether a server has decided the sale or the queue has it. */
-async function sell(sale, options) {
+async function sell(sale, options, limit) {
   try {
-    const result = await site.batch(writesOf(sale), options);
+    const result = await site.batch(writesOf(sale, limit), options);
     if (!result.kept) sold(sale, result);
     return true;
   } catch (error) {
@@ -114,7 +123,9 @@ function clearOutcomes() {
 
 /** An item keeps its price while it is in the basket, and an abandoned basket empties itself. */
 export const basketItem = (value) =>
-  ({ op: 'put', namespace: 'baskets', key: `${till}/${crypto.randomUUID()}`, value, ttl: '15m' });
+  ({ op: 'put', namespace: 'baskets', key: `${till}/${randomID()}`, value, ttl: '15m' });
+
+export const isInBasket = (hold) => [...basket.values()].some(({ value }) => value.hold === hold);
 
 /** Only sales are queued, because a late change could land in the next customer's basket. */
 export function changeBaskets(...writes) {
@@ -126,9 +137,12 @@ export function changeBaskets(...writes) {
 onButton($('#products'), (sku) => changeBaskets(basketItem(article(sku))));
 onButton($('#basket'), (key) => changeBaskets({ op: 'delete', namespace: 'baskets', key }));
 onButton($('#pay'), async () => {
-  payingID = crypto.randomUUID();
+  payingID = randomID();
   clearOutcomes();
-  await sell({ id: payingID, at: new Date().toISOString(), items: itemsToPay() });
+  const sale = { id: payingID, at: new Date().toISOString(), items: itemsToPay() };
+  const promised = promisedToOthers(sale.items);
+  if (promised) say(sale, 'failure', `Reserved: ${promised.label}. Nothing was charged.`);
+  else await sell(sale);
   await refresh();
   payingID = null;
   draw();
@@ -146,7 +160,9 @@ setInterval(refresh, 1000);
 refresh();
 
 // The page of release 0.3.0 stored its open sales itself, under their idempotency keys.
+// They had a floor, and a retry must not differ.
 for (const key of Object.keys(localStorage).filter((each) => each.startsWith('sale/'))) {
   const sale = JSON.parse(localStorage[key]);
-  sell(sale, { idempotencyKey: sale.id }).then((isSafe) => isSafe && localStorage.removeItem(key));
+  sell(sale, { idempotencyKey: sale.id }, { floor: 0 })
+    .then((isSafe) => isSafe && localStorage.removeItem(key));
 }

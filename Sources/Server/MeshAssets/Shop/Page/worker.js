@@ -6,7 +6,7 @@ import { Site } from '/client.js';
 // With these files the page also opens while every server is down, and recovers by itself.
 const SHELL = [
   './', '/client.js', 'shop.css', 'site.js', 'catalogue.js', 'till.js', 'receipts.js', 'view.js',
-  'reservations.js', 'token.js', 'demo.js', 'demo.css',
+  'reservations.js', 'token.js', 'demo.js', 'demo.css', 'guest.html', 'guest.js',
 ];
 const site = new Site({ queue: false });
 

@@ -31,7 +31,10 @@ struct HeadOffice {
             let catalogue: [String] = ["products:r", "prices:r", "availability:r"]
             return switch self {
             case .kiosk: catalogue + ["stock:w", "baskets:w", "sales:a", "returns:a", "photos:w"]
-            case .invitation: catalogue + ["stock:r", "baskets:w:guests/{name}/", "_delegate:w"]
+            case .invitation:
+                catalogue + [
+                    "baskets:o+1h:wanted/{name}/", "baskets:r:holds/{name}/", "_delegate:w",
+                ]
             }
         }
     }

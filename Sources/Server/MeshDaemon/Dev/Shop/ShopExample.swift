@@ -37,10 +37,12 @@ struct ShopExample {
             for (index, node) in nodes.enumerated() where node.lanURL != node.url {
                 routed[index].source.flags["http.urls"] = "\(node.lanURL),\(node.url)"
             }
-            for shop in shops {
-                let servers: [NodeClient] = nodes.filter { $0.site == shop }
-                    .map { $0.admin(timeout: .seconds(2)) }
-                tasks.addTask { try await StockReporter(shop: shop, servers: servers).run() }
+            for node in nodes.dropFirst() {
+                let site = try SiteClient(socket: node.data + "/admin.sock")
+                let reporter = StockReporter(shop: node.site, site: site)
+                let service = ReservationService(site: site)
+                tasks.addTask { try await Self.keepRunning { try await reporter.run() } }
+                tasks.addTask { try await Self.keepRunning { try await service.run() } }
             }
             let supervisor = DevSupervisor(nodes: routed, layout: .shop)
             let controls = ShopControls(
@@ -49,6 +51,19 @@ struct ShopExample {
             tasks.addTask { try await supervisor.run { try await open(office, controls) } }
             try await tasks.next()
             tasks.cancelAll()
+        }
+    }
+
+    /// Starts a service again whenever it ends, as systemd would.
+    private static func keepRunning(_ service: @Sendable () async throws -> Void) async throws {
+        while true {
+            do { try await service() } catch {
+                try Task.checkCancellation()
+                // A new server learns the namespaces only once it has reached the centre.
+                let isEarly: Bool = (error as? Problem)?.code == ErrorCode.unknownNamespace.rawValue
+                if !isEarly, !(error is LeaseLost) { report("a shop's service restarts: \(error)") }
+            }
+            try await Task.sleep(for: .milliseconds(500))
         }
     }
 
