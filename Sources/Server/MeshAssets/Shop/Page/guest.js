@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// A customer writes requests, wanted/NAME/SKU, and can only read the shop's answers, holds/NAME/SKU.
+// A customer writes requests, wanted/NAME/SKU, and only reads the shop's answers, holds/NAME/SKU.
 /* global setInterval */
 import { article } from './catalogue.js';
 import { follow, site, user } from './site.js';
@@ -39,7 +39,8 @@ async function report(write) {
 }
 
 // The token limits a request to an hour.
-onButton($('#products'), (sku) => report(site.put('baskets', prefix + sku, {}, { ifAbsent: true })));
+onButton($('#products'), (sku) =>
+  report(site.put('baskets', prefix + sku, {}, { ifAbsent: true })));
 onButton($('#basket'), (key) => report(site.delete('baskets', key)));
 show($('#code'), pickupCode(user.name));
 // The products may arrive after the reservations.

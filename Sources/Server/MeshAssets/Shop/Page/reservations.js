@@ -25,7 +25,8 @@ onButton($('#reservations'), (key, action) => {
   const hold = holds().find((each) => each.key === key);
   if (!hold) return;
   // The condition fails if the customer has just withdrawn the reservation.
-  const refusal = { op: 'put', namespace: 'baskets', key, value: 'declined', ifMatch: '*', ttl: '1h' };
+  const refusal =
+    { op: 'put', namespace: 'baskets', key, value: 'declined', ifMatch: '*', ttl: '1h' };
   changeBaskets(action === 'sell' ? basketItem({ ...article(hold.sku), hold: key }) : refusal);
 });
 setInterval(draw, 250);

@@ -23,7 +23,8 @@ const keysOf = ({ key, hold }) => (hold ? [key, hold, hold.replace('holds', 'wan
 const writesOf = ({ id, at, items }, limit) => [
   { op: 'put', namespace: 'sales', key: id, value: { at, items }, series: 'receipt' },
   ...items.map(({ sku }) => ({ op: 'increment', namespace: 'stock', key: sku, by: -1, ...limit })),
-  ...[...new Set(items.flatMap(keysOf))].map((key) => ({ op: 'delete', namespace: 'baskets', key })),
+  ...[...new Set(items.flatMap(keysOf))]
+    .map((key) => ({ op: 'delete', namespace: 'baskets', key })),
 ];
 const saleOf = ({ writes: [{ key, value }] }) => ({ id: key, ...value });
 const total = (items) => money(items.reduce((sum, item) => sum + item.cents, 0));

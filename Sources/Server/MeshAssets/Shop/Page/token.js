@@ -25,7 +25,8 @@ export async function guestToken() {
       if (error.code !== 'forbidden') throw error;
       return door.delegate();
     });
-    document.cookie = `${cookie}=${encodeURIComponent(guest.secret)}; max-age=604800; samesite=strict`;
+    const value = encodeURIComponent(guest.secret);
+    document.cookie = `${cookie}=${value}; max-age=604800; samesite=strict`;
     return guest;
   }
 

@@ -22,7 +22,7 @@ struct ReservationService: Sendable {
         let key: String = ShopStock.Hold.prefix + request.key.dropFirst(Self.requestPrefix.count)
         if request.deleted { return BatchWrite(op: "delete", namespace: "baskets", key: key) }
         let hold = ShopStock.Hold(key: key)
-        let stock: ShopStock = try await ShopStock(at: site)
+        let stock = try await ShopStock(at: site)
         let hasRoom: Bool =
             stock.holds.filter { $0.guest == hold.guest }.count < Self.holdsPerGuestMax
         let isHeld: Bool =
