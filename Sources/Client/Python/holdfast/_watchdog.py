@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Gives `Liveness` the time, and sends the probes that it asks for."""
 
+import socket
 import ssl
 import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from typing import Any
 from weakref import WeakValueDictionary
 
 import httpx
@@ -37,9 +39,13 @@ class Watch:
         self._connects_until = time.monotonic() + liveness.limit(0)
         self.timeout = httpx.Timeout(liveness.limit(delay), connect=liveness.patience + liveness.upload_delay)
 
-    def trace(self, event: str, _: object) -> None:
+    def trace(self, event: str, details: Any) -> None:
         """Receive an event of httpx's extension `trace`."""
         self._is_sent |= event.endswith("send_request_headers.started")
+        if event.endswith("connect_tcp.complete"):
+            # Debian 12's httpx leaves Nagle's algorithm on, which delays the body of each request by 40 ms.
+            with suppress(OSError):
+                details["return_value"].get_extra_info("socket").setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
 
     @property
     def may_reconnect(self) -> bool:
