@@ -16,7 +16,10 @@ import Testing
         #expect(try StreamRequest.all(in: Array(body.utf8)) == expected)
     }
 
-    @Test(arguments: ["", "{}", "[{}]", #"[{"path":1}]"#, #"[{"path":"/a","body":{}}]"#, "[] 1"])
+    @Test(arguments: [
+        "", "{}", "[{}]", #"[{"path":1}]"#, #"[{"path":"/a","query":null}]"#,
+        #"[{"path":"/a","body":{}}]"#, "[] 1",
+    ])
     func `is refused if it is malformed`(body: String) {
         #expect(throws: Problem.self) { try StreamRequest.all(in: Array(body.utf8)) }
     }

@@ -36,7 +36,9 @@ struct StreamRequest: Equatable, Sendable {
         while let name = try json.nextMember(&members) {
             switch name {
             case "path": stream.path = try json.text()
-            case "query": stream.query = try json.raw()
+            case "query":
+                guard json.kind == .object else { throw json.failure("'query' must be an object") }
+                stream.query = try json.raw()
             case "last_event_id": stream.lastEventID = try json.text()
             default: throw json.failure("unknown member '\(name)'")
             }

@@ -52,7 +52,7 @@ def test_a_stream_gets_what_its_own_request_would(server):
         ({"path": FEED + "menu&misspelt=1"}, "unknown_parameter"),
         ({"path": "/v1/records/menu/menu-key"}, "bad_request"),
         ({"path": "/v1/batch", "query": {"writes": []}}, "bad_request"),
-        ({"path": "/v1/streams", "query": []}, "bad_request"),
+        ({"path": "/v1/streams", "query": {}}, "bad_request"),
     ]
     found = outcomes(server, [stream for stream, _ in cases], bearer(server, "waiter", "menu:r"))
     assert found == [[outcome] for _, outcome in cases]
