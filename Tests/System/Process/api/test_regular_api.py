@@ -37,6 +37,7 @@ MEMBERS = {
     "follow": False,
     "writes": [{"op": "put", "key": "k", "value": 1}],
     "keys": ["k"],
+    "instance": "a",
     "name": "app",
     "allow": ["stock:r"],
 }
@@ -138,7 +139,9 @@ class RegularAPI(unittest.TestCase):
     def test_every_route_refuses_an_unknown_namespace(self):
         for operation in self.taking("namespace", but={"PUT /v1/namespaces/{namespace}"}):
             with self.subTest(operation.name):
-                self.assertEqual(outcome(operation.send(self.centre, namespace="stok")), (404, "unknown_namespace"))
+                # The centre has no consumers.
+                server = self.shop if operation.path == "/v1/leases/{name}/events" else self.centre
+                self.assertEqual(outcome(operation.send(server, namespace="stok")), (404, "unknown_namespace"))
 
     def test_every_route_refuses_the_records_of_another_group(self):
         # Every server holds the definitions of all namespaces, and only the centre changes them.
