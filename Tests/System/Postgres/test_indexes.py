@@ -72,6 +72,14 @@ class Indexes(StoreTest):
             result = holder.http("GET", f"/v1/records/menu?scan=true&prefix=k&limit=100&order=_key.{order}").json()
             self.assertEqual([record["key"] for record in result["records"]], expected)
 
+    def test_sql_has_the_time_of_the_write(self):
+        _, holder = self.serve()
+        self.fill(holder, "alice")
+        self.assertEqual(names(holder), ["alice"])
+        (record,) = holder.http("GET", "/v1/records/menu").json()["records"]
+        result = holder.admin("POST", "/v1/sql", {"sql": "SELECT _written_ms FROM menu"}).json()
+        self.assertEqual(result["rows"], [[record["written_ms"]]])
+
     def test_a_standby_follows_writes_and_erasures_and_takes_over_with_its_index(self):
         centre, first = self.serve(standbys=1)
         second = centre.hosts[1]

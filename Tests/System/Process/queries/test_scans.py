@@ -138,7 +138,8 @@ class Scans(unittest.TestCase):
         written = {one["key"]: one["written_ms"] for one in listed}
         self.assertEqual([one["key"] for one in self.records("times", order="_written_ms.desc", limit=1)], list("acb"))
         self.assertEqual(keys(self.final("times", _written_ms=[f"gt.{written['b']}", f"lt.{written['a']}"])), ["c"])
-        self.assertIn("scan=true", str(self.get("times", 400, order="_written_ms", scan="false")))
+        eventually(lambda: self.server.http("GET", "/v1/records/times?order=_written_ms").status == 200, "the index")
+        self.assertEqual(keys(self.get("times", order="_written_ms", scan="false")), list("bca"))
 
     def test_newest_first_reads_only_its_page_after_one_scan(self):
         self.create("recent", {f"k{n * 37 % 2100:04}": n for n in range(2100)})

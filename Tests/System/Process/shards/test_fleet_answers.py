@@ -254,6 +254,11 @@ class Partitioned(unittest.TestCase):
         shared = sql(self.p2, "SELECT cents FROM prices WHERE key = 'sales'", self.analyst)
         self.assertEqual((shared.json()["rows"], shared.headers["Mesh-Partial"]), ([[7]], None))
 
+    def test_a_forwarded_report_has_the_time_and_the_caller(self):
+        report = "SELECT caller(), sum(cents) FROM sales WHERE _written_ms / 1000 > unixepoch() - 86400"
+        response = sql(self.p2, report, self.analyst | {"Mesh-Partition": "p1"})
+        self.assertEqual(response.json()["rows"], [["analyst", 101]])
+
     def test_commands_fail_and_name_a_partition_that_is_down(self):
         self.p2.ctl("erase", "prices", "none", "--yes")
         shared = self.ctl("erasures", "--output=name").stdout.strip()
