@@ -92,17 +92,20 @@ def measure(bed: Bed, phones: int, sales: int) -> dict[str, float]:
     # A phone that has drawn its list has yet to open its feed.
     time.sleep(2)
     runs, responses = counters(server)
+    requests = log.read_text().splitlines().count("request")
     crowded = sell(server, till, "friday/late", sales)
     time.sleep(1)
     later_runs, later_responses = counters(server)
+    repeated = log.read_text().splitlines().count("request") - requests
     # A map that is not live would cause no queries either.
     sell(server, till, "monday", 1)
     eventually(lambda: have_reached("updated"), "every phone to see a sale")
     return {
         "loading_seconds": round(loading, 1),
-        "phone_errors": len(log.read_text().splitlines()) - 2,
-        # The till and the first request for metrics account for all responses that are not to phones.
-        "queries": later_runs - runs + later_responses - responses - sales - 1,
+        "phone_errors": log.read_text().count("error: "),
+        "queries": later_runs - runs + repeated,
+        # The other responses went to the till, and to the first request for metrics.
+        "probes": later_responses - responses - repeated - sales - 1,
         "idle_p99_ms": idle,
         "crowded_p99_ms": crowded,
         "slowdown": round(crowded / idle, 2),

@@ -26,7 +26,7 @@ private let orders = Scope("orders@site/s1")!
                 Write(.put, try RecordKey("bob/\(round)/\($0)"), contentType: "a/b", body: [1])
             }
             _ = try await store.writer.write(WriteRequest(scope: orders, writes: others))
-            try await store.put(orders, "ann/tab", "\(round)")
+            try await store.put(orders, "ann/o\(round)", "1")
             try await store.put(prices, "ann/\(9 - round)", "1")
         }
         try await store.put(prices, "ann/9", "2")
@@ -61,8 +61,8 @@ private let orders = Scope("orders@site/s1")!
         let (keys, pages) = try drain(&feed)
         #expect(
             keys == [
-                "ann/tab", "ann/tab", "ann/tab", "ann/7", "ann/tab", "ann/6", "ann/tab", "ann/5",
-                "ann/tab", "ann/4", "ann/9", "ann/8",
+                "ann/o0", "ann/o1", "ann/o2", "ann/7", "ann/o3", "ann/6", "ann/o4", "ann/5",
+                "ann/o5", "ann/4", "ann/9", "ann/8",
             ])
         #expect(pages <= 4)
         #expect(feed.position == store.reader.lastPosition)
