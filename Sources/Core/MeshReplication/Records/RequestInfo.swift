@@ -60,7 +60,14 @@ package struct RequestInfo: Hashable, Sendable {
     }
 }
 
+extension Extensions.Field {
+    package static let retried: Extensions.Field = Extensions.Field(tag: 143, bytes: [])
+}
+
 extension Record {
+    /// Whether its client had sent the request before, so that another server may have applied it.
+    package var isRetried: Bool { extensions.fields.contains(.retried) }
+
     /// Whether other servers need the record to recognise a client's retry.
     package var carriesIdempotencyKeys: Bool {
         extensions[RequestFingerprint.tag] != nil

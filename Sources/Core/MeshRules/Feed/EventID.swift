@@ -8,7 +8,7 @@ internal import MeshReplication
 package enum EventID {
     private enum Kind: UInt8 {
         case namedEntry = 1
-        case entry, state, retraction, reset, complete, removal
+        case entry, state, retraction, reset, complete, removal, value
     }
 
     /// The id of a log entry. All attempts of a request with an idempotency key share it.
@@ -38,6 +38,16 @@ package enum EventID {
             $0.medium(key.utf8)
             $0.short(etag.utf8)
             $0.u64(salt)
+        }
+    }
+
+    /// The id of what a key shows. Unlike `state`, it stays the same when a losing sibling or
+    /// another attempt of the same write arrives.
+    package static func value(of state: KeyState, in scope: Scope) -> String {
+        let writes: [String] = state.stored.withoutOverruledExpiries.map { entry($0, in: scope) }
+        let losers: [String] = state.versions.dropFirst().map { entry($0, in: scope) }
+        return hash(.value, scope) { writer in
+            for id in Set(writes).subtracting(losers).sorted() { writer.short(id.utf8) }
         }
     }
 

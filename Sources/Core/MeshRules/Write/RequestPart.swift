@@ -70,7 +70,8 @@ final class RequestPart: Sendable {
 
     /// The extension fields that identify the request and its sender in the record of one write.
     func extensions(
-        of index: Int, isNew: Bool, withFingerprint: Bool, withWriter: Bool = true
+        of index: Int, isNew: Bool, withFingerprint: Bool, withWriter: Bool = true,
+        withRetryMark: Bool = false
     ) -> Extensions {
         if identity == nil, origin == nil, writer == nil { return .none }
         // The fields are appended in the order of their tags.
@@ -85,6 +86,7 @@ final class RequestPart: Sendable {
         if let origin { fields.append(origin.field) }
         if let writer, withWriter { fields.append(writer.field) }
         if let shape = identity?.shape { fields.append(shape.field) }
+        if withRetryMark { fields.append(.retried) }
         return Extensions(fields)
     }
 }

@@ -179,9 +179,12 @@ struct RequestWriter {
         with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
     ) -> [Receipt] {
         let merge: MergeKind = policy.policy.merge
+        // A retry's mark takes 3 bytes of each record, and is left out if there is no room.
+        let bytes: Int = plan.byteCountWithWriters + (part.isRetry ? 3 * plan.recordCount : 0)
+        let isMarked: Bool = part.isRetry && bytes <= CommitHeader.recordBytesMax
         // The writes of one scope share a commit, so that every peer takes all of them or none.
         writer.reserve(
-            records: plan.recordCount, bytes: plan.byteCountWithWriters, of: part.scope,
+            records: plan.recordCount, bytes: bytes, of: part.scope,
             under: policy.id, in: &work)
         // Save the timestamp and log position at which the request begins. If another server
         // applies the request too, `VersionRepair` uses both to recognise newer writes.
@@ -207,7 +210,7 @@ struct RequestWriter {
                 ) { isNew in
                     part.extensions(
                         of: index, isNew: isNew, withFingerprint: plan.hasFingerprints,
-                        withWriter: target.hasWriters)
+                        withWriter: target.hasWriters, withRetryMark: isMarked)
                 })
         }
         store(receipts, of: part, plan: plan, attempts: attempts, in: &work)
