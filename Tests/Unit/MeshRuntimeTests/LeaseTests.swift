@@ -160,6 +160,26 @@ private func settledSite(_ count: UInt8, needsMajority: Bool = false) throws -> 
         #expect(site.handlings[last] == [false])
     }
 
+    @Test func `have their progress stored twice a minute and at once after a quiet time`() {
+        var pace = ProgressPace()
+        var now = Instant(nanoseconds: 0)
+        var saves: Int = 0
+        for _ in 0..<720 {
+            now = now.advanced(by: .seconds(5))
+            guard pace.allowsSave(isIdle: true, now: now) else { continue }
+            pace.didSave(now: now)
+            saves += 1
+        }
+        #expect(saves >= 120)
+        #expect(saves <= 125)
+        now = now.advanced(by: .seconds(300))
+        pace.didSave(now: now)
+        let isIdleDue: Bool = pace.allowsSave(isIdle: true, now: now)
+        let isBusyDue: Bool = pace.allowsSave(isIdle: false, now: now)
+        #expect(isIdleDue)
+        #expect(!isBusyDue)
+    }
+
     @Test(arguments: 0..<60)
     func `are all handled and unflagged at most once under random faults`(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed))

@@ -30,6 +30,7 @@ struct ServiceSite {
         typealias Payload = String
 
         let server: Server
+        var ownLog: String = ""
         var scopes: [Scope] { [ServiceSite.scope] }
 
         func ends() throws -> [String: UInt64] {
@@ -60,7 +61,8 @@ struct ServiceSite {
             let id: String = "\(log.prefix(2))/\(sequence)"
             return SourceEvent(
                 place: EventPlace(id: id, log: log, sequence: sequence),
-                records: [(author: author, log: log, sequence: sequence)], payload: id)
+                records: [(author: author, log: log, sequence: sequence, writtenMs: 0)], payload: id
+            )
         }
     }
 
@@ -162,9 +164,10 @@ struct ServiceSite {
         let server: Server = servers[index]
         guard server.hasInstance, let fence = server.election.grant(to: "i", now: now)?.fence
         else { return }
-        let source = Source(server: server)
+        let source = Source(server: server, ownLog: ids[index].description)
         var queue = ConsumerQueue(
-            own: ids[index], record: server.election.record, progress: try source.storedProgress())
+            own: ids[index], record: server.election.record, progress: try source.storedProgress(),
+            wall: 0)
         if server.queueFence == fence, let existing = server.queue { queue = existing }
         let others: [NodeID: LeaseRecord] = server.records.filter { $0.key != ids[index] }
         for _ in 0..<3 {

@@ -10,13 +10,17 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
+package typealias ServiceEvent = (id: String, record: MeshRecord, isRepeat: Bool)
+
 /// Runs one holder's `ConsumerQueue`, and prepares its progress for storing. Blocks on the disk.
 final class EventConsumer: Sendable {
     private struct State {
         var queue: ConsumerQueue
         /// Errors may quote a record, so they stay out of the store and of the log.
         var errors: [String: String] = [:]
+        var merged: [NodeID: LeaseRecord] = [:]
         var saved: EventProgress?
+        var pace: ProgressPace = ProgressPace()
         /// The neighbours are known to have this server's records up to here.
         var confirmed: FeedPosition = .beginning
     }
@@ -31,7 +35,9 @@ final class EventConsumer: Sendable {
 
     init(_ reader: EventReader, record: LeaseRecord) throws {
         let own: NodeID = reader.records.writer.reader.identity.certificate.node
-        let queue = ConsumerQueue(own: own, record: record, progress: try reader.storedProgress())
+        let queue = ConsumerQueue(
+            own: own, record: record, progress: try reader.storedProgress(),
+            wall: reader.records.writer.reader.nowMs)
         self.reader = reader
         fence = record.fence
         state = Mutex(State(queue: queue))
@@ -55,31 +61,50 @@ final class EventConsumer: Sendable {
         }
     }
 
-    func next(reach: SiteReach, now: Instant) throws -> (record: MeshRecord, isRepeat: Bool)? {
-        try state.withLock { state -> (record: MeshRecord, isRepeat: Bool)? in
+    /// Takes up the stored progress whenever the lease's records have changed.
+    func merge(_ records: [NodeID: LeaseRecord]) throws {
+        guard state.withLock({ $0.merged != records }) else { return }
+        let stored: EventProgress = try reader.storedProgress()
+        state.withLock { state in
+            state.queue.merge(stored)
+            state.merged = records
+        }
+    }
+
+    func next(reach: SiteReach, now: Instant) throws -> ServiceEvent? {
+        try state.withLock { state -> ServiceEvent? in
             var others: [NodeID: LeaseRecord] = try reader.records.all()[reader.name] ?? [:]
             others[store.identity.certificate.node] = nil
             guard
                 let next = try state.queue.next(
                     from: reader, others: others, reach: reach, now: now)
             else { return nil }
-            return (record: next.event.payload, isRepeat: next.isRepeat)
+            return (id: next.event.place.id, record: next.event.payload, isRepeat: next.isRepeat)
         }
     }
 
     /// Gives up the failed events that an operator has dropped, and measures the rest.
     func survey() throws -> ServiceFacts {
-        try state.withLock { state -> ServiceFacts in
-            for place in state.queue.progress.failed
-            where try reader.records.isDropped(place.id, of: reader.name) {
-                state.queue.drop(place)
-            }
-            var facts = ServiceFacts(name: reader.name)
-            facts.backlog = try reader.backlog(after: state.queue.progress.done)
-            facts.failed = state.queue.progress.failed.count
-            return facts
+        for place in state.withLock({ $0.queue.progress.failed })
+        where try reader.records.isDropped(place.id, of: reader.name) {
+            state.withLock { $0.queue.drop(place) }
+        }
+        let progress: EventProgress = state.withLock { $0.queue.progress }
+        var facts = ServiceFacts(name: reader.name)
+        facts.backlog = try reader.backlog(after: progress.done)
+        facts.failed = progress.failed.count
+        return facts
+    }
+
+    /// Whether it is time to store the progress. A change of the failed events does not wait.
+    func isDue(isIdle: Bool, now: Instant) -> Bool {
+        state.withLock { state in
+            state.queue.progress.failed != (state.saved?.failed ?? [])
+                || state.pace.allowsSave(isIdle: isIdle, now: now)
         }
     }
+
+    func didSave(now: Instant) { state.withLock { $0.pace.didSave(now: now) } }
 
     /// Returns the progress for the lease's record, or nil if that should stay as it is.
     ///

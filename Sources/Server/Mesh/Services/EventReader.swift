@@ -18,7 +18,7 @@ struct EventReader: EventSource, Sendable {
     }
 
     /// Bounds the time in one snapshot. The next call continues.
-    private static let skippedMax: Int = 2048
+    private static let skippedMax: Int = 1024
 
     let records: LeaseRecords
     let name: String
@@ -27,6 +27,7 @@ struct EventReader: EventSource, Sendable {
 
     private var store: StoreReader { records.writer.reader }
     var scopes: [Scope] { [scope, records.scope] }
+    var ownLog: String { Self.tag(of: store.author) }
 
     init(_ name: String, source: LeaseRecord.Source, records: LeaseRecords) throws {
         let resolver = ScopeResolver(store: records.writer.reader)
@@ -46,10 +47,19 @@ struct EventReader: EventSource, Sendable {
         // The read throws at its end if it has passed over a corrupt row.
         var passed: [String: UInt64] = done
         let found = try store.read(allOf: scope) { snapshot -> SourceEvent<MeshRecord>? in
+            var rows: [Row] = try logs.byTag.keys.compactMap {
+                try first(of: $0, after: &passed, in: logs, snapshot)
+            }
             for _ in 0..<Self.skippedMax {
-                guard let row = try earliest(after: &passed, in: logs, snapshot) else { break }
+                guard let index = rows.indices.min(by: { rows[$0].position < rows[$1].position })
+                else { break }
+                let row: Row = rows.remove(at: index)
                 if let event = try event(of: row, after: passed, snapshot) { return event }
-                passed[Self.tag(of: row.version.dot.author)] = row.version.dot.sequence
+                let tag: String = Self.tag(of: row.version.dot.author)
+                passed[tag] = row.version.dot.sequence
+                if let following = try first(of: tag, after: &passed, in: logs, snapshot) {
+                    rows.append(following)
+                }
             }
             return nil
         }
@@ -72,10 +82,14 @@ struct EventReader: EventSource, Sendable {
     func backlog(after done: [String: UInt64]) throws -> (count: UInt64, age: Duration) {
         let logs: Logs = try self.logs()
         var passed: [String: UInt64] = done
-        let oldest: Row? = try store.read { try earliest(after: &passed, in: logs, $0) }
+        let oldest: FeedPosition? = try store.read { snapshot -> FeedPosition? in
+            try logs.byTag.keys.compactMap { (tag: String) throws -> FeedPosition? in
+                try first(of: tag, after: &passed, in: logs, snapshot)?.position
+            }.min()
+        }
         var count: UInt64 = 0
         for (tag, log) in logs.byTag { count &+= log.end - min(log.end, passed[tag] ?? 0) }
-        return (count: count, age: oldest?.position.age(at: store.nowMs) ?? .zero)
+        return (count: count, age: oldest?.age(at: store.nowMs) ?? .zero)
     }
 
     private func logs() throws -> Logs {
@@ -88,22 +102,17 @@ struct EventReader: EventSource, Sendable {
         }
     }
 
-    /// Advances `done` to the end of each log that has no further live record.
-    private func earliest(
-        after done: inout [String: UInt64], in logs: Logs, _ snapshot: any RecordSnapshot
+    /// The next live record of a log. If there is none, it advances `done` to the log's end.
+    private func first(
+        of tag: String, after done: inout [String: UInt64], in logs: Logs,
+        _ snapshot: any RecordSnapshot
     ) throws -> Row? {
-        var rows: [Row] = []
-        for (tag, log) in logs.byTag {
-            let last: UInt64 = done[tag] ?? 0
-            guard last < log.end else { continue }
-            let row: Row? = try snapshot.liveRecords(of: log.name, after: last, limit: 1).first
-            if let row, row.version.dot.sequence <= log.end {
-                rows.append(row)
-            } else {
-                done[tag] = log.end
-            }
-        }
-        return rows.min { $0.position < $1.position }
+        let last: UInt64 = done[tag] ?? 0
+        guard let log = logs.byTag[tag], last < log.end else { return nil }
+        let row: Row? = try snapshot.liveRecords(of: log.name, after: last, limit: 1).first
+        if let row, row.version.dot.sequence <= log.end { return row }
+        done[tag] = log.end
+        return nil
     }
 
     /// - Parameter done: if given, a record is no event if another one of its key stands for it.
@@ -115,14 +124,12 @@ struct EventReader: EventSource, Sendable {
         guard key.utf8.starts(with: prefix), !FilePart.isPart(key) else { return nil }
         let state = KeyState(
             key, positioned: try snapshot.versions(of: KeyName(scope: scope, key: key)))
-        if let done {
-            func isDone(_ other: StoredVersion) -> Bool {
-                other.dot.sequence <= (done[Self.tag(of: other.dot.author)] ?? 0)
-            }
-            let isDue: Bool = ScopeFollower.needsEvent(
-                version, among: state.stored, wasSent: isDone, comesLater: { !isDone($0) })
-            guard isDue else { return nil }
+        func isDone(_ other: StoredVersion) -> Bool {
+            other.dot.sequence <= (done?[Self.tag(of: other.dot.author)] ?? 0)
         }
+        let isDue: Bool = ScopeFollower.needsEvent(
+            version, among: state.stored, wasSent: isDone, comesLater: { !isDone($0) })
+        guard done == nil || isDue else { return nil }
         let shown: StoredVersion = state.feedVersion(for: version)
         var record = MeshRecord(shown, of: state, in: scope, epoch: store.epoch)
         record.position = row.position
@@ -130,16 +137,22 @@ struct EventReader: EventSource, Sendable {
         let parts: [StoredVersion] = state.stored.filter {
             version.merge != .log || state.shown(for: $0).dot == shown.dot
         }
-        return SourceEvent(
+        let id: String =
+            version.merge == .log ? record.eventID : EventID.value(of: state, in: scope)
+        var result = SourceEvent<MeshRecord>(
             place: EventPlace(
-                id: record.eventID, log: Self.tag(of: version.dot.author),
-                sequence: version.dot.sequence),
-            records: parts.map {
+                id: id, log: Self.tag(of: version.dot.author), sequence: version.dot.sequence),
+            records: parts.map { (part: StoredVersion) -> EventPart in
                 (
-                    author: $0.dot.author.node, log: Self.tag(of: $0.dot.author),
-                    sequence: $0.dot.sequence
+                    author: part.dot.author.node, log: Self.tag(of: part.dot.author),
+                    sequence: part.dot.sequence, writtenMs: part.record.stamp.milliseconds
                 )
             }, payload: record)
+        result.isRetried = parts.contains { $0.record.isRetried }
+        let earlier: [StoredVersion] = parts.filter(isDone)
+        result.isUnchanged =
+            !earlier.isEmpty && EventID.value(of: KeyState(key, earlier), in: scope) == id
+        return result
     }
 
     private static func tag(of author: Author) -> String {

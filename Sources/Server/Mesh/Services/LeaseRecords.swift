@@ -34,15 +34,25 @@ struct LeaseRecords: Sendable {
             var table = Table()
             for state in try list(Self.prefix) {
                 let parts: [Substring] = state.key.description.split(separator: "/")
-                guard parts.count == 3,
-                    let version = state.versions.first(where: {
-                        $0.dot.author.node.description == String(parts[2])
-                    }),
+                guard parts.count == 3 else { continue }
+                let name = String(parts[1])
+                for version in state.versions
+                where version.dot.author.node.description == String(parts[2]) {
                     // As for all status records, one that this version cannot read is absent.
-                    let record = try? MeshJSON.decode(
-                        LeaseRecord.self, from: Data(version.record.body))
-                else { continue }
-                table.leases[String(parts[1]), default: [:]][version.dot.author.node] = record
+                    guard
+                        let record = try? MeshJSON.decode(
+                            LeaseRecord.self, from: Data(version.record.body))
+                    else { continue }
+                    // An older sibling is from before a restore, and may have more progress.
+                    let node: NodeID = version.dot.author.node
+                    var newest: LeaseRecord = table.leases[name]?[node] ?? record
+                    if let lost: EventProgress = record.progress {
+                        var progress: EventProgress = newest.progress ?? lost
+                        progress.merge(lost)
+                        newest.progress = progress
+                    }
+                    table.leases[name, default: [:]][node] = newest
+                }
             }
             return table
         }
@@ -76,9 +86,9 @@ struct LeaseRecords: Sendable {
         var recent: EventProgress = progress
         recent.done = progress.done.filter { older[$0.key] != $0.value }
         guard recent.done.count > Self.recentLogsMax else { return recent }
-        // The archive must not cover a failed event that the stored lease record does not list.
-        let stored: EventProgress? = try all()[name]?[own]?.progress
-        older.merge(stored?.done ?? [:]) { max($0, $1) }
+        // The archive must not cover a failed event, which the stored lease record may not list.
+        let failing: Set<String> = Set(progress.failed.map(\.log))
+        older.merge(progress.done.filter { !failing.contains($0.key) }) { max($0, $1) }
         for digit in Self.archiveParts {
             var part = EventProgress()
             part.done = older.filter { $0.key.last == digit }

@@ -19,7 +19,7 @@ package final class SiteLeases: Sendable {
         var facts: ServiceFacts
         var consumer: EventConsumer?
         var lastHeld: Instant
-        var nextSave: Instant
+        var nextSurvey: Instant
     }
 
     private struct State {
@@ -34,7 +34,7 @@ package final class SiteLeases: Sendable {
     private static let instanceBytesMax: Int = 64
     private static let tick: Duration = .milliseconds(250)
     private static let eventWait: Duration = .seconds(1)
-    private static let saveInterval: Duration = .seconds(1)
+    private static let surveyInterval: Duration = .seconds(1)
 
     let records: LeaseRecords
     let engine: EngineHandle
@@ -89,7 +89,7 @@ package final class SiteLeases: Sendable {
 
     /// Renews the lease, takes the report on the previous event, and waits for the next.
     package func nextEvent(_ name: String, _ request: EventRequest, as access: Access) async throws
-        -> (lease: LeaseState, event: (record: MeshRecord, isRepeat: Bool)?)
+        -> (lease: LeaseState, event: ServiceEvent?)
     {
         let arrival: Instant = clock.now
         let claim = LeaseRequest(instance: request.instance, majority: request.majority ?? false)
@@ -236,7 +236,7 @@ package final class SiteLeases: Sendable {
             election: LeaseElection(
                 own: own, server: store.identity.certificate.ticket.fullName,
                 record: record ?? LeaseRecord()),
-            facts: ServiceFacts(name: name), lastHeld: clock.now, nextSave: clock.now)
+            facts: ServiceFacts(name: name), lastHeld: clock.now, nextSurvey: clock.now)
     }
 
     // MARK: Background work
@@ -290,14 +290,21 @@ package final class SiteLeases: Sendable {
         guard let service: Service = elect(name, stored: stored) else { return }
         if let consumer: EventConsumer = service.consumer {
             let hasEnded: Bool = service.election.heldFence != consumer.fence
-            if hasEnded || clock.now >= service.nextSave {
-                await store.attempt("store the progress of \(name)") {
-                    try await save(consumer, hasEnded: hasEnded)
-                }
+            await store.attempt("store the progress of \(name)") {
+                if !hasEnded { try consumer.merge(stored) }
+                guard hasEnded || clock.now >= service.nextSurvey else { return }
+                try await save(consumer, hasEnded: hasEnded)
             }
         }
         guard let record = state.withLock({ $0.services[name]?.election.record }) else { return }
-        if record != stored[own] ?? LeaseRecord() { try await records.publish(record, of: name) }
+        if record != stored[own] ?? LeaseRecord() {
+            do { try await records.publish(record, of: name) } catch {
+                // Progress that cannot be stored must not hold up the claim.
+                let earlier: EventProgress? = stored[own]?.progress
+                state.withLock { $0.services[name]?.election.record.progress = earlier }
+                throw error
+            }
+        }
         state.withLock { $0.services[name]?.election.didStore(record) }
     }
 
@@ -333,7 +340,7 @@ package final class SiteLeases: Sendable {
     private func save(_ consumer: EventConsumer, hasEnded: Bool) async throws {
         let name: String = consumer.reader.name
         let reach: SiteReach = state.withLock { state in
-            state.services[name]?.nextSave = clock.now.advanced(by: Self.saveInterval)
+            state.services[name]?.nextSurvey = clock.now.advanced(by: Self.surveyInterval)
             if hasEnded, state.services[name]?.consumer === consumer {
                 state.services[name]?.consumer = nil
                 state.services[name]?.facts = ServiceFacts(name: name)
@@ -342,13 +349,19 @@ package final class SiteLeases: Sendable {
             return state.reach
         }
         let facts: ServiceFacts = try consumer.survey()
-        let neighbours: Int = reach.near(at: clock.now).keys.count(where: reach.hasBarriers)
-        let progress = try await consumer.progressToStore(confirmedBy: neighbours, confirmer)
-        state.withLock { state in
+        if !hasEnded { state.withLock { $0.services[name]?.facts = facts } }
+        let now: Instant = clock.now
+        let backlog: UInt64? = facts.backlog?.count
+        guard hasEnded || consumer.isDue(isIdle: backlog == 0, now: now) else { return }
+        let neighbours: Int = reach.near(at: now).keys.count(where: reach.hasBarriers)
+        let progress: EventProgress? = try await consumer.progressToStore(
+            confirmedBy: neighbours, confirmer)
+        let hasChanged: Bool = state.withLock { state -> Bool in
+            let before: LeaseRecord? = state.services[name]?.election.record
             if let progress { state.services[name]?.election.record.progress = progress }
-            guard !hasEnded else { return }
-            state.services[name]?.facts = facts
-            state.services[name]?.election.record.backlog = facts.backlog?.count
+            if !hasEnded { state.services[name]?.election.record.backlog = backlog }
+            return state.services[name]?.election.record != before
         }
+        if hasChanged { consumer.didSave(now: now) }
     }
 }

@@ -35,7 +35,7 @@ struct LeaseResource: Sendable {
         let next = try await leases.nextEvent(call.name, request, as: call.access)
         let event: EventResponse.Event? = next.event.map {
             EventResponse.Event(
-                id: $0.record.eventID, isRepeat: $0.isRepeat,
+                id: $0.id, isRepeat: $0.isRepeat,
                 record: RecordView(change: $0.record, hasValue: true))
         }
         let response = EventResponse(lease: next.lease, event: event)

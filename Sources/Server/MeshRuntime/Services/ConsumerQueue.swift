@@ -2,29 +2,35 @@
 
 package import MeshCore
 
+/// One of the records that make up an event.
+package typealias EventPart = (author: NodeID, log: String, sequence: UInt64, writtenMs: UInt64)
+
 /// An event, as a server reads it from its logs.
 package struct SourceEvent<Payload> {
     package let place: EventPlace
-    /// The records that make up the event: one, or those that a key's state merges.
-    package let records: [(author: NodeID, log: String, sequence: UInt64)]
+    /// One record, or those that a key's state merges.
+    package let records: [EventPart]
     package let payload: Payload
+    /// Whether a client may have sent the same write to another server.
+    package var isRetried: Bool = false
+    /// Whether the records that are done show the same value.
+    package var isUnchanged: Bool = false
 
-    package init(
-        place: EventPlace, records: [(author: NodeID, log: String, sequence: UInt64)],
-        payload: Payload
-    ) {
+    package init(place: EventPlace, records: [EventPart], payload: Payload) {
         self.place = place
         self.records = records
         self.payload = payload
     }
 }
 
-/// What an `ConsumerQueue` reads from its server's store.
+/// What a `ConsumerQueue` reads from its server's store.
 package protocol EventSource {
     associatedtype Payload
 
     /// The scopes of the events and of the leases.
     var scopes: [Scope] { get }
+    /// The log that this server writes now.
+    var ownLog: String { get }
 
     /// The last sequence number of each log.
     func ends() throws -> [String: UInt64]
@@ -56,6 +62,8 @@ package struct ConsumerQueue: Sendable {
         /// The neighbours whose records were here when the term began; nil until then.
         var included: Set<NodeID>?
         var ends: [String: UInt64] = [:]
+        /// Whether no holder can have had the events up to `ends`.
+        var isFirstEver: Bool = false
     }
 
     private struct Attempt {
@@ -77,6 +85,7 @@ package struct ConsumerQueue: Sendable {
     package private(set) var needsBarriers: Bool = false
     private let own: NodeID
     private let fence: UInt64
+    private let startedMs: UInt64
     private var term: Term?
     /// Whether this server knows of no earlier term, of this holder or any other.
     private var mayBeFirst: Bool
@@ -84,9 +93,12 @@ package struct ConsumerQueue: Sendable {
     private var nextRetry: Instant = .longAgo
     private var retries: Int = 0
 
-    /// - Parameter record: this server's record, with the holder's fence.
-    package init(own: NodeID, record: LeaseRecord, progress: EventProgress) {
+    /// - Parameters:
+    ///   - record: this server's record, with the holder's fence.
+    ///   - wall: milliseconds since 1970.
+    package init(own: NodeID, record: LeaseRecord, progress: EventProgress, wall: UInt64) {
         self.own = own
+        startedMs = wall
         fence = record.fence
         mayBeFirst = record.first == record.fence
         self.progress = progress
@@ -113,11 +125,12 @@ package struct ConsumerQueue: Sendable {
             let event = try source.next(after: &progress.done)
         else { return nil }
         attempt = Attempt(place: event.place)
-        let authors: [NodeID] = event.records.filter { $0.sequence > (term.ends[$0.log] ?? 0) }
-            .map { $0.author }
-        let isOurs: Bool = authors.allSatisfy { isOnThisSide($0, in: term, members: reach.members) }
-        return (event: event, isRepeat: authors.isEmpty || !isOurs)
+        let isNew: Bool = isFirstHandling(event, from: source, in: term, members: reach.members)
+        return (event: event, isRepeat: !isNew)
     }
+
+    /// Skips what stored progress covers, which may arrive at any time after a restore or a split.
+    package mutating func merge(_ stored: EventProgress) { progress.merge(stored) }
 
     /// Ignores a report about any event but the open one, because requests may be repeated.
     package mutating func report(_ id: String, isDone: Bool, now: Instant) {
@@ -180,11 +193,11 @@ package struct ConsumerQueue: Sendable {
         needsBarriers = included.count < neighbours.count
         let isLate: Bool = now.since(since) >= Self.barrierTimeout
         if included != current.included, !needsBarriers || isLate {
-            let isFirstEver: Bool =
+            current.isFirstEver =
                 mayBeFirst && included.count == reach.members.count
                 && others.values.allSatisfy { ($0.first ?? fence) == fence }
             progress.merge(try source.storedProgress())
-            current.ends = try isFirstEver ? [:] : source.ends()
+            current.ends = try source.ends()
             current.included = included
             mayBeFirst = false
         }
@@ -192,13 +205,24 @@ package struct ConsumerQueue: Sendable {
         return current.included == nil ? nil : current
     }
 
-    /// A server outside the site can reach both sides, so it counts only if the site is whole.
-    private func isOnThisSide(_ author: NodeID, in term: Term, members: [NodeID]) -> Bool {
+    private func isFirstHandling<Source: EventSource>(
+        _ event: SourceEvent<Source.Payload>, from source: Source, in term: Term, members: [NodeID]
+    ) -> Bool {
         func isTrusted(_ node: NodeID) -> Bool {
             term.isNewest && term.included?.contains(node) == true
                 && term.neighbours[node]?.holds == false
         }
-        if author == own { return true }
-        return members.contains(author) ? isTrusted(author) : members.allSatisfy(isTrusted)
+        // A server outside the site can reach both sides of a split, and so can a client's retry.
+        let isWhole: Bool = members.allSatisfy(isTrusted)
+        if event.isUnchanged || (event.isRetried && !isWhole) { return false }
+        let late: [EventPart] = event.records.filter { $0.sequence > (term.ends[$0.log] ?? 0) }
+        if late.isEmpty { return term.isFirstEver && isWhole }
+        let ownLog: String = source.ownLog
+        return late.allSatisfy { (part: EventPart) -> Bool in
+            if part.author == own { return part.log == ownLog }
+            // A restored or new server receives old records late, which an earlier holder has had.
+            guard part.writtenMs >= startedMs else { return false }
+            return members.contains(part.author) ? isTrusted(part.author) : isWhole
+        }
     }
 }

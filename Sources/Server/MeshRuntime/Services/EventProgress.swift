@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import MeshCore
+
 /// Where an event is in the logs of its scope.
 package struct EventPlace: Codable, Equatable, Sendable {
     package let id: String
@@ -32,4 +34,27 @@ package struct EventProgress: Codable, Equatable, Sendable {
     }
 
     private func covers(_ place: EventPlace) -> Bool { place.sequence <= (done[place.log] ?? 0) }
+}
+
+/// Limits how often progress is stored, because each save crosses the WAN.
+///
+/// An idle service may save early, as long as the average stays at one save in each interval.
+package struct ProgressPace: Sendable {
+    private static let interval: Duration = .seconds(30)
+    private static let credit: Duration = .seconds(120)
+
+    private var last: Instant = .longAgo
+    private var paidUntil: Instant = .longAgo
+
+    package init() {}
+
+    package func allowsSave(isIdle: Bool, now: Instant) -> Bool {
+        now.since(last) >= Self.interval || (isIdle && paidUntil <= now.advanced(by: Self.credit))
+    }
+
+    package mutating func didSave(now: Instant) {
+        last = now
+        let limit: Instant = now.advanced(by: Self.credit + Self.interval)
+        paidUntil = min(max(paidUntil, now).advanced(by: Self.interval), limit)
+    }
 }
