@@ -9,7 +9,10 @@ internal import MeshStore
 /// The index database as it was found on opening.
 struct IndexFile {
     /// The file has another format, or the store cannot continue from its position.
-    struct Outdated: Error {}
+    struct Outdated: Error {
+        /// The namespaces that the file had indexed, if they are known.
+        var namespaces: [String] = []
+    }
 
     /// The layout of the tables and the version of ICU. A file with another value is rebuilt.
     private static var format: Int32 { 3 << 24 | Collation.libraryVersion }
@@ -24,13 +27,17 @@ struct IndexFile {
     let database: DatabasePool
     let position: FeedPosition
     let indexes: [(namespace: String, tables: IndexTables)]
+    /// The namespaces of the outdated file that this one replaces.
+    var discarded: [String] = []
 
     /// Opens the database, and replaces it with an empty one if it is corrupt or outdated.
     static func open(at path: String?, of store: any IndexSource) throws -> IndexFile {
         do { return try load(path, store) } catch {
             guard let path, !isOutage(error) else { throw error }
             delete(at: path)
-            return try load(path, store)
+            var file: IndexFile = try load(path, store)
+            file.discarded = (error as? Outdated)?.namespaces ?? []
+            return file
         }
     }
 
@@ -57,13 +64,13 @@ struct IndexFile {
             options: options)
         return try database.write { db in
             if try db.integer("PRAGMA user_version") != format {
-                guard try !db.tableExists("namespace") else { throw Outdated() }
+                guard try !db.tableExists("namespace") else { throw try outdated(db) }
                 try db.execute(sql: schema + "PRAGMA user_version = \(format)")
                 // A new file contains no erased records, so mark all erasures as applied.
                 try IndexScrub.save(try store.erasureMarks(), in: db)
             }
             guard let position = try IndexCheckpoint.resume(in: db, from: store) else {
-                throw Outdated()
+                throw try outdated(db)
             }
             // Drop the tables that were still being filled when the process ended.
             try drop("WHERE whole = 0", db)
@@ -71,6 +78,10 @@ struct IndexFile {
                 database: database, position: position,
                 indexes: try catalogue("WHERE whole = 1", db))
         }
+    }
+
+    private static func outdated(_ db: Database) throws -> Outdated {
+        Outdated(namespaces: try db.rows("SELECT name FROM namespace") { row in row["name"].text })
     }
 
     private static func catalogue(_ whereClause: String, _ db: Database) throws

@@ -353,6 +353,14 @@ package final class IndexFollower: Sendable {
                     tables: tables, isComplete: true, position: file.position)
             }
         }
+        // Otherwise the first query after an upgrade would wait for the whole build.
+        for namespace in file.discarded {
+            queue.submit { [self] in
+                do { try startBuild(try IndexSpec(of: namespace, in: store)) } catch {
+                    store.report(operation: "build a query index", error: error)
+                }
+            }
+        }
         return file.database
     }
 
