@@ -281,7 +281,7 @@ package struct ScopeFollower: Sendable {
         _ version: StoredVersion, of versions: [StoredVersion],
         wasStreamed: (StoredVersion) -> Bool, comesLater: (StoredVersion) -> Bool
     ) -> FeedItem? {
-        let isDue: Bool = Self.needsEvent(
+        let isDue: Bool = Self.needsEventOrCorrection(
             version, among: versions, wasSent: { progress.covers($0.dot) || wasStreamed($0) },
             comesLater: comesLater)
         guard isDue else { return nil }
@@ -303,6 +303,30 @@ package struct ScopeFollower: Sendable {
             guard let write = IdempotentWrite(other.record, other.merge) else { return false }
             return write == IdempotentWrite(version.record, .log) && wasSent(other)
         }
+    }
+
+    /// Like `needsEvent`, for a consumer that mirrors the records. If the attempts of a key-only
+    /// request differ, the one that reads return gets an event even after another was sent.
+    package static func needsEventOrCorrection(
+        _ version: StoredVersion, among versions: [StoredVersion],
+        wasSent: (StoredVersion) -> Bool, comesLater: (StoredVersion) -> Bool
+    ) -> Bool {
+        if versions.count > 1, version.merge == .log, version.record.isKeyOnly {
+            let write: IdempotentWrite? = IdempotentWrite(version.record, .log)
+            let attempts: [StoredVersion] = versions.filter {
+                IdempotentWrite($0.record, $0.merge) == write
+            }
+            let differ: Bool = attempts.contains {
+                $0.record.body != version.record.body
+                    || $0.record.contentType != version.record.contentType
+            }
+            if differ {
+                return !attempts.contains {
+                    $0.dot < version.dot && (wasSent($0) || comesLater($0))
+                }
+            }
+        }
+        return needsEvent(version, among: versions, wasSent: wasSent, comesLater: comesLater)
     }
 
     // MARK: Catching up

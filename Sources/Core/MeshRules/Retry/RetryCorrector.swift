@@ -41,13 +41,12 @@ struct RetryCorrector {
             // If this node may no longer write, correction is left to the other server.
             guard let current = admission.policy(for: key.scope, in: &work) else { continue }
             if current.policy.merge == .counter {
+                let remote: [RetryRepair.RemoteIncrement] = repair.remoteIncrements[key] ?? []
                 let deferredIncrements: Set<Increment> = cancel(
-                    repair.duplicates(of: key, work, context), of: key, under: current.id,
-                    with: &writer, in: &work, followUps: &followUps)
+                    repair.duplicates(of: key, work, context), against: remote.map(\.increment),
+                    of: key, under: current.id, with: &writer, in: &work, followUps: &followUps)
                 let deferredIDs: Set<UInt64> = Set(deferredIncrements.map(\.id))
-                let evidence = (repair.remoteIncrements[key] ?? []).filter {
-                    deferredIDs.contains($0.increment.id)
-                }
+                let evidence = remote.filter { deferredIDs.contains($0.increment.id) }
                 let droppedCount: Int = deferred.add(evidence, to: key)
                 work.counts.retriesUnverified += droppedCount
                 continue
@@ -99,8 +98,9 @@ struct RetryCorrector {
 
     /// Subtracts the duplicates. Returns those that must wait until missing records have arrived.
     private func cancel(
-        _ duplicates: [DuplicateIncrements.Duplicate], of counter: KeyName, under policy: PolicyID,
-        with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
+        _ duplicates: [DuplicateIncrements.Duplicate], against remote: [Increment],
+        of counter: KeyName, under policy: PolicyID, with writer: inout LogWriter,
+        in work: inout Workspace, followUps: inout FollowUps
     ) -> Set<Increment> {
         if duplicates.isEmpty { return [] }
         let scope: Scope = counter.scope
@@ -127,7 +127,10 @@ struct RetryCorrector {
                 entryKey, IncrementEntries.cancelled(entry, at: writer.author.stamp))
         }
         work.counts.retriesReconciled += plan.cancelled.count
-        work.counts.retriesUnverified += plan.failureCount
+        // The amount that remains may be from another attempt than the request's other records.
+        let differingIDs: Set<UInt64> = Set(Set(remote).subtracting(plan.cancelled).map(\.id))
+        let differing: Int = plan.cancelled.count { differingIDs.contains($0.id) }
+        work.counts.retriesUnverified += plan.failureCount + differing
         return plan.deferred
     }
 }

@@ -66,7 +66,7 @@ package struct ConsumerStart: Sendable {
         let state: KeyState? = versions.isEmpty ? nil : KeyState(key, versions)
         if let version {
             guard !isDelivered(version, in: scope),
-                ScopeFollower.needsEvent(
+                ScopeFollower.needsEventOrCorrection(
                     version, among: versions,
                     wasSent: { $0.position < version.position || isDelivered($0, in: scope) },
                     comesLater: {
