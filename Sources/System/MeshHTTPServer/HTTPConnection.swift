@@ -44,6 +44,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     private var shouldClose = false
     private let idleTimer = IdleTimer()
     private var stream: Task<Void, Never>?
+    private var streamEndsWithInput: Bool = false
     /// The parts of pipelined requests. It holds at most the input of one socket read.
     private var pending = CircularBuffer<RequestPart>()
     private var parserError: HTTPParserError?
@@ -96,6 +97,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case ChannelEvent.inputClosed? = event as? ChannelEvent {
             isInputClosed = true
+            if stream != nil, streamEndsWithInput { return context.close(promise: nil) }
             // Complete requests still get their responses; an incomplete body fails.
             return processPending(context)
         }
@@ -417,6 +419,8 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         case nil: break
         case .bytes(let buffer): context.write(wrapOutboundOut(buffer), promise: nil)
         case .stream(let produce):
+            streamEndsWithInput = response.endsWithInput
+            if streamEndsWithInput, isInputClosed { return context.close(promise: nil) }
             return start(produce, framing.isKeptAlive, inChunks: encoded.isChunked, on: context)
         }
         finishResponse(framing.isKeptAlive, context)

@@ -18,6 +18,9 @@ package struct Response: Sendable {
     /// Whether the body streams until either side closes. Such a body is not compressed, because
     /// many streams can be open at once and each would need its own compressor.
     package var isEndless = false
+    /// Whether a stream ends once the client closes its side. Otherwise a client that has left is
+    /// noticed only when a write fails.
+    package var endsWithInput: Bool = false
     /// Shared by copies of a response whose body never changes, which is then compressed once.
     package var compressedBodies: CompressedBodies?
     /// Tells whether the same request would still get this response. See `ReplayCache`.

@@ -29,6 +29,7 @@ struct StreamResource: Sendable {
             }
         }
         response.isEndless = true
+        response.endsWithInput = true
         return response
     }
 
