@@ -18,6 +18,8 @@ package struct Receipt: Sendable {
     /// object with unchanged fields does rest on them. This is not stored.
     package var isSelfContained: Bool { dot != nil && !isReplayed && !keepsVersions }
     var keepsVersions: Bool = true
+    /// Whether the commit had no room for the name of the writer. This is not stored.
+    package var lacksWriter: Bool = false
     /// For a counter, its value at this node after the write.
     package let value: Int64?
     /// The consecutive number for a sales receipt, if the write asked for one.

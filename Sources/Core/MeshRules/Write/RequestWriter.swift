@@ -215,6 +215,7 @@ struct RequestWriter {
         }
         store(receipts, of: part, plan: plan, attempts: attempts, in: &work)
         work.counts.written += receipts.count
+        if !plan.hasWriters { for index in receipts.indices { receipts[index].lacksWriter = true } }
         return receipts
     }
 
