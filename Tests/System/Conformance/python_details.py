@@ -35,6 +35,12 @@ class Details(unittest.TestCase):
             self.site.put("carts", "till", "closed")
             self.assertEqual(self.site.get("carts", "till").value, "closed")
 
+    def test_the_error_of_a_token_function_is_not_taken_for_a_missing_key(self):
+        token = mock.Mock(side_effect=[Refused(404, {"code": "not_found"}), os.environ["TOKEN"]])
+        site = self.enterContext(Site(os.environ["SERVERS"], token, patience=30))
+        self.assertRaisesRegex(Unreachable, "the token function", site.get, "carts", "marker")
+        self.assertEqual(site.get("carts", "marker").value, 1)
+
     def test_text_is_stored_without_quotes(self):
         self.site.put("carts", "text/a", "süß", content_type="text/plain")
         self.site.batch([put("carts", "text/b", "süß", content_type="text/plain")])

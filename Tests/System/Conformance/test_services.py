@@ -49,9 +49,9 @@ class Services(unittest.TestCase):
         client.call("open", servers=servers, patience_ms=PATIENCE_MS, timeout_ms=20_000, **credentials, **options)
         return client
 
-    def consumer(self, library, name, server=None):
+    def consumer(self, library, name, server=None, **options):
         client = self.open(library, server)
-        client.call("consume", id="service", name=name, namespace="orders", prefix=f"{name}/")
+        client.call("consume", id="service", name=name, namespace="orders", prefix=f"{name}/", **options)
         return client
 
     def order(self, name, key, server=None, **script):
@@ -173,9 +173,17 @@ class Services(unittest.TestCase):
 
     def test_a_server_without_leases_is_a_refusal(self):
         def outdated(library, name):
+            claims = []
+
+            def refuse(request):
+                claims.append(request.body)
+                return Message(HTTPStatus.NOT_FOUND, {"content-type": "application/problem+json"}, NO_ROUTE)
+
             with Tap(self.a) as tap:
-                tap.respond = lambda _: Message(404, {"content-type": "application/problem+json"}, NO_ROUTE)
-                self.consumer(library, name, tap.url).wait_for("service", error="refused", code="not_found")
+                tap.respond = refuse
+                client = self.consumer(library, name, tap.url, majority=True)
+                client.wait_for("service", error="refused", code="not_found")
+            self.assertIs(json.loads(claims[0])["majority"], True)
 
         self.each(outdated)
 
