@@ -96,6 +96,23 @@ import Testing
         #expect(batches == 2)
     }
 
+    @Test func `let a large batch neither pause nor refuse a neighbour`() {
+        let allowance = GuestAllowance()
+        #expect(allowance.account(of: "greedy", at: "a").spend(points: 3064, at: time(0)) == nil)
+        let other: GuestAllowance.Account = allowance.account(of: "other", at: "a")
+        #expect(other.delay(at: time(0)) == .zero)
+        #expect(other.spend(points: 20, at: time(0)) == nil)
+    }
+
+    @Test func `let an address write four large batches in 40 s, with a new token for each`() {
+        let allowance = GuestAllowance()
+        let batches: Int = (0..<400).count { (number: Int) -> Bool in
+            let account: GuestAllowance.Account = allowance.account(of: "g\(number)", at: "a")
+            return account.spend(points: 2664, at: time(number * 100)) == nil
+        }
+        #expect(batches == 4)
+    }
+
     @Test func `let 500 phones at one address load 300 seats within a minute`() {
         let allowance = GuestAllowance()
         for phone in 0..<500 {

@@ -13,37 +13,59 @@ internal import NIOHTTP1
 /// The cost of a read is known only afterwards, so an allowance can be overdrawn. Requests are then
 /// refused until it has recovered.
 struct GuestAllowance: Sendable {
+    fileprivate struct Share: Sendable {
+        let limiter: RateLimiter<String>
+        var client: String
+        let title: String
+        var isCommon: Bool = true
+
+        /// What a request costs in each allowance. A large one pays little into a common allowance,
+        /// so that it stalls nobody, and its full price into one that only large requests need.
+        func bills(points: Int) -> [(share: Share, points: Int)] {
+            guard isCommon, points > GuestAllowance.smallPointsMax else { return [(self, points)] }
+            var large: Share = self
+            large.client = "large " + client
+            return [(self, GuestAllowance.smallPointsMax), (large, points)]
+        }
+
+        /// Charges records, and returns the time until the allowance is full again.
+        func debt(adding records: Int = 0, at now: NIODeadline) -> TimeAmount {
+            limiter.charge(client, cost: records, at: now)
+        }
+    }
+
     /// The allowances from which one guest pays. Costs are in records read.
     struct Account: Sendable {
-        fileprivate var shares: [(limiter: RateLimiter<String>, client: String, title: String)]
+        fileprivate var shares: [Share]
 
         /// Pays, unless an allowance is used up. A refused guest takes nothing from the others.
         ///
         /// - Returns: the reason for a refusal, or nil.
         func spend(points: Int, at now: NIODeadline) -> String? {
-            for (limiter, client, title) in shares
-            where limiter.charge(client, cost: 0, at: now) >= GuestAllowance.burst {
-                return "\(title) exceeded the allowance for reading and writing records"
+            let bills: [(share: Share, points: Int)] = shares.flatMap { $0.bills(points: points) }
+            for (share, _) in bills where share.debt(at: now) >= GuestAllowance.burst {
+                return "\(share.title) exceeded the allowance for reading and writing records"
             }
-            charge(records: points * GuestAllowance.recordsPerPoint, at: now)
+            for (share, price) in bills {
+                _ = share.debt(adding: price * GuestAllowance.recordsPerPoint, at: now)
+            }
             return nil
         }
 
         func charge(records: Int, at now: NIODeadline) {
-            for share in shares { _ = share.limiter.charge(share.client, cost: records, at: now) }
+            for share in shares { _ = share.debt(adding: records, at: now) }
         }
 
         /// How long a stream should pause. Streams leave half of each allowance to new requests.
         func delay(at now: NIODeadline) -> Duration {
-            let debts: [Int64] = shares.map {
-                $0.limiter.charge($0.client, cost: 0, at: now).nanoseconds
-            }
+            let debts: [Int64] = shares.map { $0.debt(at: now).nanoseconds }
             return .nanoseconds(max(0, (debts.max() ?? 0) - GuestAllowance.burst.nanoseconds / 2))
         }
     }
 
     /// An idle client may spend the points of this much time at once.
     private static let burst: TimeAmount = .seconds(5)
+    private static let smallPointsMax: Int = 100
     private static let recordsPerPoint: Int = 32
     private static let pointsPerWrite: Int = 10
     private static let bytesPerPoint: Int = 256
@@ -56,11 +78,16 @@ struct GuestAllowance: Sendable {
     ///   - holder: nil for a request that every guest makes with the same token.
     ///   - host: nil for loopback, where a proxy speaks for all guests.
     func account(of holder: String?, at host: String?) -> Account {
-        var account = Account(shares: [])
-        if let holder { account.shares.append((guests, holder, "this guest")) }
-        if let host { account.shares.append((hosts, host, "the guests at this address")) }
-        account.shares.append((server, "", "the guests of this server"))
-        return account
+        var shares: [Share] = []
+        if let holder {
+            shares.append(
+                Share(limiter: guests, client: holder, title: "this guest", isCommon: false))
+        }
+        if let host {
+            shares.append(Share(limiter: hosts, client: host, title: "the guests at this address"))
+        }
+        shares.append(Share(limiter: server, client: "", title: "the guests of this server"))
+        return Account(shares: shares)
     }
 
     /// The price of what a request writes. It is paid in advance, so that a burst cannot overdraw.
