@@ -279,8 +279,8 @@ public struct APIServer: Sendable {
         ready: @escaping @Sendable () async -> Void
     ) async throws {
         let resources = Resources(
-            node: node, configuration: configuration, feeds: limits.feeds, meter: meter,
-            passes: passes, pages: pages)
+            node: node, configuration: configuration, feeds: limits.feeds, polls: limits.polls,
+            meter: meter, passes: passes, pages: pages)
         let handler = APIHandler(
             disk: node.disk, content: node.content, activity: node.activity,
             gate: Gatekeeper(

@@ -28,6 +28,7 @@ final class Resources: Sendable {
     /// The snapshot of the fleet's state that cached reports share; nil to use the live state.
     private let sharedFleet: FleetService?
     let feeds: Quota
+    private let polls: Quota
     let meter: RequestMeter
     private let passes: ContentPasses
     let pages: PageOrigin
@@ -37,13 +38,14 @@ final class Resources: Sendable {
     private let isShard: Bool
 
     init(
-        node: MeshNode, configuration: APIConfiguration, feeds: Quota, meter: RequestMeter,
-        passes: ContentPasses, pages: PageOrigin,
+        node: MeshNode, configuration: APIConfiguration, feeds: Quota, polls: Quota,
+        meter: RequestMeter, passes: ContentPasses, pages: PageOrigin,
         reports: ResponseCache? = nil, sharedFleet: FleetService? = nil
     ) {
         (self.node, self.configuration, self.passes) = (node, configuration, passes)
         (self.feeds, self.meter, self.sharedFleet) = (feeds, meter, sharedFleet)
         self.pages = pages
+        self.polls = polls
         self.reports =
             reports
             ?? ResponseCache(fleet: node.fleet, readers: node.disk.readers, clock: node.clock)
@@ -64,9 +66,8 @@ final class Resources: Sendable {
     /// Returns a copy whose reports all use the same snapshot of the fleet's state.
     func sharing(_ fleet: FleetService) -> Resources {
         Resources(
-            node: node, configuration: configuration, feeds: feeds, meter: meter, passes: passes,
-            pages: pages, reports: reports,
-            sharedFleet: fleet)
+            node: node, configuration: configuration, feeds: feeds, polls: polls, meter: meter,
+            passes: passes, pages: pages, reports: reports, sharedFleet: fleet)
     }
 
     /// Whether a request may have to go to another shard of the centre.
@@ -101,7 +102,7 @@ final class Resources: Sendable {
         FeedPageResource(changes: node.changes, feeds: feeds, notices: notices)
     }
     var changes: ChangeResource {
-        ChangeResource(service: node.changes, feeds: feeds, isLegacy: isLegacy)
+        ChangeResource(service: node.changes, feeds: feeds, polls: polls, isLegacy: isLegacy)
     }
     var queries: QueryResource {
         QueryResource(queries: node.queries, feedQuota: feeds, notices: notices)

@@ -23,6 +23,8 @@ struct APILimits: Sendable {
     /// Streamed bodies last long, so they must not use up the quota of other writes.
     let streamedBodies: Quota
     let feeds: Quota
+    /// Feeds that end once they have caught up, to which clients fall back when `feeds` is full.
+    let polls: Quota
     let rate: RequestRate
 
     /// - Parameter count: increments a metric whenever a limit is exceeded.
@@ -39,6 +41,7 @@ struct APILimits: Sendable {
         bodies = Quota(total: Self.bodyBytes) { count(.httpBodyOverLimit) }
         streamedBodies = Quota(total: Self.streamedBytes) { count(.httpBodyOverLimit) }
         feeds = Quota(total: ChangeHub.waitersMax) { count(.httpFeedOverLimit) }
+        polls = Quota(total: ChangeHub.waitersMax) { count(.httpFeedOverLimit) }
         rate = RequestRate(setting: requestsPerSecond, clock: clock) { count(.httpRateOverLimit) }
     }
 

@@ -12,6 +12,7 @@ internal import NIOHTTP1
 struct ChangeResource: Sendable {
     let service: ChangeService
     let feeds: Quota
+    let polls: Quota
     /// Whether to use the feed format of old clients, which has no checkpoints.
     let isLegacy: Bool
 
@@ -39,7 +40,7 @@ struct ChangeResource: Sendable {
         }
         return .feed(
             format.isNDJSON ? "application/x-ndjson" : "text/event-stream", follows: follows,
-            claim: try feeds.claimFeed(for: call.access), warning: warning
+            claim: try (follows ? feeds : polls).claimFeed(for: call.access), warning: warning
         ) { [reader, notice] writer in
             if let notice { try await writer.write(notice) }
             var sender = FeedSender(reader: reader, format: format, writer: writer)
