@@ -23,6 +23,8 @@ public struct MeshWriteResult: Sendable {
 
     /// Each write's position in its author's log; 0 if it changed nothing.
     package var sequences: [UInt64] { receipts.map { $0.dot?.sequence ?? 0 } }
+    /// Whether records were stored without the name of their writer, for lack of room.
+    package var lacksWriters: Bool { receipts.contains(where: \.lacksWriter) }
     /// Whether the first write's key was unknown to this node.
     package var isNewKey: Bool { receipts.first?.isNew ?? false }
 

@@ -44,6 +44,12 @@ final class WriteResource: Sendable {
         guard type.prefix(while: { $0 != ";" && $0 != " " }).lowercased() == wanted else {
             throw Problem(.patchTypeRefused, "a patch must have the type \(wanted), not '\(type)'")
         }
+        // The replay of a key-only request does not read the patch.
+        if call.request.headers[.idempotency] != nil,
+            (try? StrictJSON.members(of: call.request.body)) == nil
+        {
+            throw Problem(.badFields, "a patch must be a JSON object")
+        }
         return try write(
             .patch(call.request.body), call, fencingToken: call.request.headers[.fencingToken])
     }
@@ -85,7 +91,7 @@ final class WriteResource: Sendable {
         let mayPoll: Bool = !call.access.isGuest
         return submit(prepared) { [self] result in
             var headers: Fields = [:]
-            headers[.warning] = warning
+            headers[.warning] = result.warning(after: warning)
             if result.isReplayed { headers[.replayed] = "true" }
             if !applied.isEmpty { headers[.preferenceApplied] = applied.joined(separator: ", ") }
             if skipsUnchanged { headers[.writeCounts] = result.counts.header }
@@ -152,7 +158,7 @@ final class WriteResource: Sendable {
             let tags = result.versions
             guard let tag = tags.first else { return Response(status: .noContent) }
             var headers: Fields = [.eTag: "\"\(tag)\""]
-            if let warning { headers[.warning] = warning }
+            if let text = result.warning(after: warning) { headers[.warning] = text }
             if result.isReplayed { headers[.replayed] = "true" }
             return response(
                 result, tags: tags, status: isPut && result.isNewKey ? .created : .ok,
@@ -232,6 +238,15 @@ final class WriteResource: Sendable {
         return Response(
             status: ack.reached ? status : .accepted, headers: headers,
             body: .bytes(ByteBuffer(bytes: json.bytes)))
+    }
+}
+
+extension MeshWriteResult {
+    fileprivate func warning(after earlier: String?) -> String? {
+        guard lacksWriters else { return earlier }
+        let text: String =
+            "the records were stored without a writer, because the request is near the size limit; send less at once"
+        return earlier.map { "\($0); \(text)" } ?? text
     }
 }
 
