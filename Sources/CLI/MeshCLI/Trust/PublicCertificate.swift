@@ -16,7 +16,8 @@ struct PublicCertificate: AsyncParsableCommand {
             certificate to all others.
 
             It needs the admin socket of a central server, and exits with 2 unless every server \
-            has confirmed. An offline site gets the change when it reconnects.
+            has confirmed, or if the certificate has expired. An offline site gets the change when \
+            it reconnects.
 
             Examples:
               meshctl site public-certificate rex --chain fullchain.pem --key privkey.pem
@@ -90,17 +91,23 @@ struct PublicCertificate: AsyncParsableCommand {
         let names: String = certificate?.subjectNames.domains.sorted().joined(separator: ",") ?? "-"
         let end: String =
             certificate.map { Console.date(UInt64(clamping: $0.notAfter) * 1000) } ?? "-"
+        let now = Int64(Date().timeIntervalSince1970)
+        let isExpired: Bool = certificate.map { $0.notAfter < now } ?? false
         let rows: [[String]] = view.servers.map { server in
-            let state: String = server.state
-            return [server.node, state == "removed" ? state : ProgressWord.of(state), end, names]
+            let state: String = isExpired && server.state == "installed" ? "expired" : server.state
+            let isPlain: Bool = state == "removed" || state == "expired"
+            return [server.node, isPlain ? state : ProgressWord.of(state), end, names]
         }
         Console.table(["SERVER", "STATE", "EXPIRES", "NAMES"], rows, noHeaders: false)
-        let problems: [String] = view.servers.compactMap { server in
+        var problems: [String] = view.servers.compactMap { server in
             let silence: String? =
                 Self.isPending(server)
                 ? "it has not confirmed; it needs a link to the centre, and version 0.5 or later"
                 : nil
             return (server.reason ?? silence).map { "\(site)/\(server.node): \($0)" }
+        }
+        if isExpired {
+            problems.append("\(site): the certificate has expired, so phones reject it; renew it")
         }
         guard !problems.isEmpty else { return }
         Console.problems(problems)
