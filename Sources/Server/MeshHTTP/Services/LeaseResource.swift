@@ -12,6 +12,7 @@ struct LeaseResource: Sendable {
 
     func renew(_ call: Call) async throws -> Response {
         let request = try call.request.json(LeaseRequest.self, members: ["instance", "majority"])
+        try Self.check(instance: request.instance)
         let state: LeaseState = try await leases.renew(call.name, request, as: call.access)
         return Response.json { (writer: inout JSONWriter) in state.write(to: &writer) }
     }
@@ -27,6 +28,7 @@ struct LeaseResource: Sendable {
         let request = try call.request.json(
             EventRequest.self,
             members: ["instance", "majority", "namespace", "prefix", "done", "failed"])
+        try Self.check(instance: request.instance)
         guard try !sites.isCentreOfOthers() else {
             throw Problem(
                 .badSite,
@@ -48,6 +50,13 @@ struct LeaseResource: Sendable {
         if let warning = try sites.warning(about: call.site) { response.addWarning(warning) }
         return response
     }
+
+    /// A schema counts characters, which are bytes only in ASCII.
+    private static func check(instance: String) throws {
+        guard instance.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f }) else {
+            throw Problem(.badJSON, "'instance' must be visible ASCII")
+        }
+    }
 }
 
 extension LeaseResource {
@@ -58,27 +67,29 @@ extension LeaseResource {
             responses: [.json(200, "The leases, with their holders and failed events.")],
             handler: .task { try await $0.leases.list($1) }),
         Route(
-            .POST, "/v1/leases/\(.name)",
+            .POST, "/v1/leases/\(.lease)",
             summary: "Claim or renew a lease, every 500 ms. The caller needs `_leases:w`.",
             permission: .authenticated, placement: .local, traits: [.unaudited],
             body: .json(
-                .object(required: ["instance": instance], optional: ["majority": majority])),
+                .object(
+                    ["instance": instance, "majority": majority], required: ["instance"],
+                    isClosed: true)),
             responses: [.json(200, "`held`, `fence`, `holder` and `ttl_ms`.")],
             handler: .task { try await $0.leases.renew($1) }),
         Route(
-            .DELETE, "/v1/leases/\(.name)", summary: "Release a lease, or withdraw a claim.",
+            .DELETE, "/v1/leases/\(.lease)", summary: "Release a lease, or withdraw a claim.",
             permission: .authenticated, placement: .local, traits: [.unaudited],
             parameters: [Parameter.query("instance", "The instance.", schema: .anyText).required],
             responses: [.done], handler: .action { try $0.leases.release($1) }),
         Route(
-            .POST, "/v1/leases/\(.name)/events",
+            .POST, "/v1/leases/\(.lease)/events",
             summary: "Renew a lease, report the last event, and wait up to a second for the next.",
             permission: .authenticated, placement: .local, traits: [.unaudited],
             body: .json(eventRequest),
             responses: [.json(200, "The lease's members, and `event`: `id`, `repeat`, `record`.")],
             handler: .task { try await $0.leases.nextEvent($1) }),
         Route(
-            .DELETE, "/v1/leases/\(.name)/events/\(PathVariable(name: "id"))",
+            .DELETE, "/v1/leases/\(.lease)/events/\(PathVariable(name: "id"))",
             summary: "Make a service give up a failed event.",
             permission: .authenticated, placement: .site, parameters: [.site], responses: [.done],
             handler: .action { api, call in
@@ -86,7 +97,7 @@ extension LeaseResource {
                     call.lastPathVariable, of: call.name, site: call.site, as: call.access)
             }),
         Route(
-            .DELETE, "/v1/leases/\(.name)/records",
+            .DELETE, "/v1/leases/\(.lease)/records",
             summary: "Retire a service that has stopped, and forget its progress.",
             permission: .authenticated, placement: .site, parameters: [.site], responses: [.done],
             handler: .action { api, call in
@@ -95,16 +106,28 @@ extension LeaseResource {
             }),
     ]
 
-    private static let instance: Schema = .text("A random ID of the process, of up to 64 bytes.")
-    private static let majority: Schema = .flag("Hold only while most servers are reachable.")
+    private static let instance: Schema = [
+        "type": "string", "pattern": "^[!-~]+$", "minLength": 1, "maxLength": 64,
+        "description": "A random ID of the process, in visible ASCII.",
+    ]
+    private static let majority: Schema = .nullable(
+        "boolean", "Hold only while most servers are reachable.")
     private static let eventRequest: Schema = {
         let failure: Schema = .object(
             required: ["id": .text("The previous event."), "error": .text("Why it failed.")])
-        return .object(
-            required: ["instance": instance, "namespace": .text("The namespace to consume.")],
-            optional: [
-                "majority": majority, "prefix": .text("Only keys with this prefix."),
-                "done": .text("The previous event, if it was handled."), "failed": failure,
-            ])
+        let members: [String: Schema] = [
+            "instance": instance, "majority": majority,
+            "namespace": .string(matching: Syntax.namespace),
+            "prefix": .nullable("string", "Only keys with this prefix."),
+            "done": .nullable("string", "The previous event, if it was handled."),
+            "failed": ["oneOf": [failure, ["type": "null"]]],
+        ]
+        return .object(members, required: ["instance", "namespace"], isClosed: true)
     }()
+}
+
+extension PathVariable {
+    fileprivate static let lease: PathVariable = PathVariable(
+        name: "name", description: "The name of the service.",
+        schema: .string(matching: Syntax.name))
 }

@@ -36,6 +36,11 @@ extension Schema {
         ["type": "string", "description": .string(description)]
     }
 
+    /// A member for which null means the same as its absence.
+    static func nullable(_ type: String, _ description: String) -> Schema {
+        ["type": .strings([type, "null"]), "description": .string(description)]
+    }
+
     static func string(matching pattern: String) -> Schema {
         ["type": "string", "pattern": .string("^\(pattern)$")]
     }
