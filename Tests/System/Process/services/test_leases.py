@@ -23,6 +23,7 @@ class Consumer(threading.Thread):
         super().__init__(daemon=True)
         self.server = server
         self.handled = []
+        self.ids = []
         self.fence = None
         self.ending = threading.Event()
         self.start()
@@ -39,6 +40,7 @@ class Consumer(threading.Thread):
             self.fence = response.json().get("fence")
             if event := response.json().get("event"):
                 key = event["record"]["key"]
+                self.ids.append(event["id"])
                 self.handled.append((key, event["repeat"]))
                 failure = {"failed": {"id": event["id"], "error": "out of paper"}}
                 report = failure if key.startswith("bad") else {"done": event["id"]}
