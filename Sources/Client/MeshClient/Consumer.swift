@@ -54,7 +54,7 @@ struct Consumer: Sendable {
     private func send(_ request: EventRequest) async throws -> EventResponse {
         while true {
             do {
-                return try await site.askAboutLease(within: .seconds(4)) { client in
+                return try await site.askAboutLease(name, within: .seconds(4)) { client in
                     try await client.nextEvent(self.name, request)
                 }
             } catch {
@@ -68,8 +68,12 @@ struct Consumer: Sendable {
         let writes: [BatchWrite] = try await handler(event)
         if writes.isEmpty { return }
         let key: String = "\(name)/\(event.id)"
-        // `write` would repeat a refused retry until its limit, and hold up the other events.
-        _ = try await site.ask { client -> WriteView in
+        // Each server is tried once. The server schedules the retries, between the other events.
+        let classify: @Sendable (any Error) -> SiteClient.RetryAdvice = { error in
+            SiteClient.RetryAdvice(error) == .final ? .final : .elsewhere
+        }
+        _ = try await site.run(WriteAttempts(), within: .seconds(10), classify: classify) {
+            (client: NodeClient) async throws -> WriteView in
             var options = NodeClient.WriteOptions()
             options.idempotencyKey = key
             options.retry = event.isRepeat

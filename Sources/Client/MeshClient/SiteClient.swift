@@ -27,11 +27,15 @@ public actor SiteClient {
     private let fetchToken: (@Sendable () async throws -> String)?
     private var tokenFetch: Task<Void, any Error>?
     private let authority: String?
+    /// The admin socket that replaces every URL, for a client that is bound to one server.
+    private let socket: String?
     private let pool = ConnectionPool()
     /// Whether all given URLs use HTTPS. The token is then never sent to a discovered HTTP URL.
     private let isEncrypted: Bool
     /// In order of preference.
     private var urls: [String]
+    /// The server that last responded about each lease. Only it can renew that lease.
+    private var grantors: [String: String] = [:]
     private var livenessByServer: [Endpoint: Liveness] = [:]
     private var lastRefresh: ContinuousClock.Instant?
 
@@ -66,9 +70,16 @@ public actor SiteClient {
             timeout: timeout ?? Self.timeout)
     }
 
+    /// Creates a client that uses only the server with this admin socket.
+    package init(socket: String) throws {
+        try self.init(
+            ["http://localhost"], token: nil, fetchToken: nil, authority: nil,
+            timeout: Self.timeout, socket: socket)
+    }
+
     private init(
         _ urls: [String], token: String?, fetchToken: (@Sendable () async throws -> String)?,
-        authority: String?, timeout: Duration
+        authority: String?, timeout: Duration, socket: String? = nil
     ) throws {
         if let wrong = urls.first(where: { Endpoint(url: $0, token: nil) == nil }) {
             throw ClientError.badURL(wrong)
@@ -76,6 +87,7 @@ public actor SiteClient {
         precondition(!urls.isEmpty, "at least one URL is required")
         (self.urls, self.token, self.authority) = (urls, token, authority)
         self.fetchToken = fetchToken
+        self.socket = socket
         self.timeout = timeout
         isEncrypted = urls.allSatisfy { $0.hasPrefix("https:") }
     }
@@ -122,8 +134,9 @@ public actor SiteClient {
         }
     }
 
-    private func run<Answer: Sendable>(
-        _ attempts: WriteAttempts, within limit: Duration, classify: (any Error) -> RetryAdvice,
+    func run<Answer: Sendable>(
+        _ attempts: WriteAttempts, within limit: Duration, lease: String? = nil,
+        classify: @Sendable (any Error) -> RetryAdvice,
         _ work: @Sendable (NodeClient) async throws -> Answer
     ) async throws -> Answer {
         try await renewToken(replacing: nil)
@@ -141,8 +154,9 @@ public actor SiteClient {
             var mayBeOverruled: Bool = false
             var refuser: String?
             let knownCount: Int = urls.count
-            let first: String? = urls.first
-            for url in urls where ContinuousClock.now < deadline {
+            let first: String? = lease.flatMap { grantors[$0] } ?? urls.first
+            let order: [String] = urls.filter { $0 == first } + urls.filter { $0 != first }
+            for url in order where ContinuousClock.now < deadline {
                 // One attempt awaits its response for half of the time left, so another can follow.
                 // But a hasty last attempt must not put an unapplied write in doubt.
                 let share: Duration = (attempts.isUnapplied ? limit : deadline - .now) / 2
@@ -151,6 +165,7 @@ public actor SiteClient {
                 }
                 do {
                     let response = try await work(client)
+                    if let lease { grantors[lease] = url }
                     promote(url, wasFirst: url == first)
                     return response
                 } catch let error where mayRenew && error.isUnauthorised {
@@ -164,7 +179,7 @@ public actor SiteClient {
                         refuser = url
                         continue
                     }
-                    if advice == .later, error is Problem || attempts.mayBeApplied {
+                    if advice == .later, error is Problem || attempts.mayBeApplied || lease != nil {
                         mayBeOverruled = true
                     }
                     if advice == .final {
@@ -210,7 +225,12 @@ public actor SiteClient {
         if tokenFetch == nil {
             tokenFetch = Task<Void, any Error> {
                 defer { self.tokenFetch = nil }
-                self.token = try await fetchToken()
+                do { self.token = try await fetchToken() } catch let problem as Problem
+                    where problem.status < 500
+                {
+                    // The caller would take the problem for a refusal of its own request.
+                    throw ClientError.unexpected("the token function has failed: \(problem)")
+                }
             }
         }
         try await tokenFetch?.value
@@ -307,7 +327,9 @@ public actor SiteClient {
     private func client(
         _ url: String, _ timeout: Duration, key: String?, attempts: WriteAttempts? = nil
     ) -> NodeClient? {
-        Endpoint(url: url, token: token, authority: authority).map {
+        let endpoint: Endpoint? =
+            socket.map(Endpoint.socket) ?? Endpoint(url: url, token: token, authority: authority)
+        return endpoint.map {
             NodeClient($0, timeout: timeout, defaultKey: key, pool, attempts: attempts)
         }
     }
@@ -322,7 +344,7 @@ public actor SiteClient {
         }
         if let lastRefresh, ContinuousClock.now < lastRefresh + Self.refreshInterval { return }
         lastRefresh = ContinuousClock.now
-        guard let client = client(url, backgroundTimeout, key: nil) else { return }
+        guard socket == nil, let client = client(url, backgroundTimeout, key: nil) else { return }
         Task {
             guard let found = try? await client.servers() else {
                 // Failover depends on the list, so try again after the next success.
@@ -345,7 +367,7 @@ public actor SiteClient {
     /// Asks a server that has refused the client for the others, unless a success has done so.
     func discover(at url: String) async {
         // The list is public, and the token may be what the server refuses.
-        guard lastRefresh == nil,
+        guard lastRefresh == nil, socket == nil,
             let endpoint = Endpoint(url: url, token: nil, authority: authority)
         else { return }
         let client = NodeClient(endpoint, timeout: timeout, defaultKey: nil, pool)

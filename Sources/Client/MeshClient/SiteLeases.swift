@@ -46,11 +46,14 @@ extension SiteClient {
         }
     }
 
-    /// Like `ask`, but passes over the servers that lack leases.
+    /// Like `ask`, but begins at the lease's server, and passes over those that lack leases.
     nonisolated func askAboutLease<Answer: Sendable>(
-        within limit: Duration, _ work: @escaping @Sendable (NodeClient) async throws -> Answer
+        _ name: String, within limit: Duration,
+        _ work: @escaping @Sendable (NodeClient) async throws -> Answer
     ) async throws -> Answer {
-        try await ask(within: limit) { client in
+        let classify: @Sendable (any Error) -> RetryAdvice = { RetryAdvice($0) }
+        return try await run(WriteAttempts(), within: limit, lease: name, classify: classify) {
+            (client: NodeClient) async throws -> Answer in
             do { return try await work(client) } catch let problem as Problem
                 where problem.code == ErrorCode.notFound.rawValue
             {
@@ -66,12 +69,12 @@ extension LeaseKeeper {
         let limit: Duration = .seconds(2)
         self.init(
             claim: {
-                try await site.askAboutLease(within: limit) { client in
+                try await site.askAboutLease(name, within: limit) { client in
                     try await client.renewLease(name, request)
                 }
             },
             release: {
-                try await site.ask(within: limit) { client in
+                try await site.askAboutLease(name, within: limit) { client in
                     try await client.releaseLease(name, instance: request.instance)
                 }
             })

@@ -56,6 +56,7 @@ export class Failover {
     await this.directory.refresh();
     /** @type {Map<string, Error>} */
     const failures = new Map();
+    const isOld = (/** @type {Error} */ error) => call.isRecentRoute && hasCode(error, 'not_found');
     const untried = () => (call.servers ?? [call.preferred ?? [], this.directory.servers].flat())
       .find(server => !failures.has(server));
     for (let server; (server = untried()) !== undefined;) {
@@ -68,14 +69,15 @@ export class Failover {
       } catch (error) {
         this.settings.closed.throwIfAborted();
         call.signal?.throwIfAborted();
-        if (isFinal(error) && !mayBeOutdated(error) && !attempts?.isInDoubt) {
+        if (isFinal(error) && !mayBeOutdated(error) && !attempts?.isInDoubt && !isOld(error)) {
           this.directory.succeeded(server, wasCurrent);
           throw error;
         }
         failures.set(server, error);
       }
     }
-    throw mostInformative([...failures.values()]);
+    const errors = [...failures.values()];
+    throw mostInformative(errors.every(isOld) ? errors : errors.filter(error => !isOld(error)));
   }
 
   /** @param {string} server @param {Call} call @param {Attempts} attempts */

@@ -20,6 +20,8 @@ export class Lease {
   #claim;
   #reporter;
   #endsAt = 0;
+  /** Only the server that has granted a lease can renew it. @type {Partial<Call>} */
+  #routing = { isRecentRoute: true };
 
   /** @param {Failover} failover @param {string} name @param {boolean} [majority] */
   constructor(failover, name, majority) {
@@ -52,7 +54,8 @@ export class Lease {
       term.abort();
       const path = this.#path + queryString({ instance: this.#claim.instance });
       // A lease that is not released expires.
-      await this.#failover.round({ method: 'DELETE', path, timeout: renewalTimeout })
+      await this.#failover
+        .round({ method: 'DELETE', path, timeout: renewalTimeout, ...this.#routing })
         .catch(() => null);
     }
   }
@@ -78,7 +81,8 @@ export class Lease {
       options.signal.throwIfAborted();
       const sent = performance.now();
       try {
-        const { text } = await this.#failover.round(call);
+        const { text, server } = await this.#failover.round({ ...call, ...this.#routing });
+        this.#routing.preferred = server;
         this.#reporter.recovered();
         return { ...JSON.parse(text), sent };
       } catch (error) {

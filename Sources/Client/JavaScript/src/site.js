@@ -161,7 +161,8 @@ export class Site {
       selection: { namespace, prefix },
       handler,
       write: (writes, { id, repeat }) => this.#writeNow(this.#batchRequest(writes),
-        { idempotencyKey: `${name}/${id}`, retry: repeat }, { 'Mesh-Idempotency': 'key' }),
+        { idempotencyKey: `${name}/${id}`, retry: repeat, timeout: 0 },
+        { 'Mesh-Idempotency': 'key' }),
       onerror: onerror ?? ((error, { key }) => this.#warn(`${name} failed on ${key}: ${error}`)),
     };
     const isStopped = () => signal?.aborted || this.#life.signal.aborted;

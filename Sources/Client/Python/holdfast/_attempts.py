@@ -58,7 +58,9 @@ class Attempts:
     def error(self) -> HoldfastError:
         reasons = "; ".join(f"{server}: {str(one) or type(one).__name__}" for server, one in self._failures.items())
         responses = (one for one in self._failures.values() if isinstance(one, Refused))
-        if not self.is_hopeless:
+        # A server that is off may have a route that the others lack.
+        is_any_off = not all(isinstance(one, Refused) for one in self._failures.values())
+        if not self.is_hopeless or (is_any_off and self.request.is_recent_route):
             responses = (one for one in responses if one.code not in self._of_one_release)
         # A busy server may know a token that another does not, such as a delegated one.
         if any(isinstance(one, Refused) and one.code in ("busy", "rate_limited") for one in self._failures.values()):

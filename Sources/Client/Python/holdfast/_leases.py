@@ -15,7 +15,7 @@ from ._errors import HoldfastError, Refused, Unreachable
 from ._request import JSON, Request, encode, given, path
 from ._results import Event, read_record
 from ._session import Session, log
-from ._writes import batch_request, submit
+from ._writes import batch_request
 
 RENEWAL_SECONDS = 0.5
 PATIENCE_SECONDS = 1.0
@@ -32,6 +32,7 @@ class Lease:
         self._stop = stop or threading.Event()
         self._ends = math.inf
         self._is_lost = False
+        self._server = ""
 
     @property
     def held(self) -> bool:
@@ -70,7 +71,7 @@ def release(session: Session, lease: Lease) -> Call[None]:
     lease._is_lost = True
     target = f"{path('leases', lease.name)}?instance={lease._claim['instance']}"
     try:
-        yield from session.send(Request("DELETE", target), repeats=False)
+        yield from session.send(Request("DELETE", target, preferred=lease._server), repeats=False)
     except HoldfastError as error:
         log.debug("the lease %s is left to expire: %s", lease.name, error)
 
@@ -101,7 +102,9 @@ def _handle(session: Session, name: str, event: Event, handler: Callable[[Event]
             raise TypeError("a handler must return a list of writes, not a single one")
         if writes := list(writes or []):
             request = batch_request(writes, {"idempotency_key": f"{name}/{event.id}", "retry": event.repeat})
-            yield from submit(session, replace(request, headers={**request.headers, "Mesh-Idempotency": "key"}))
+            request = replace(request, headers={**request.headers, "Mesh-Idempotency": "key"})
+            # The server schedules the retries, between the other events.
+            yield from session.send(request, repeats=False)
     except Exception as error:
         log.exception("%s has failed to handle %s", name, event.key)
         return {"failed": {"id": event.id, "error": repr(error)[:_REPORTED_CHARACTERS_MAX]}}
@@ -115,7 +118,7 @@ def _claim(session: Session, lease: Lease, events: Mapping[str, object] | None =
     request = Request("POST", target, JSON, body, delay=1 if events else 0, is_recent_route=True)
     sent = time.monotonic()
     try:
-        state: dict[str, Any] = (yield from session.send(request, repeats=False)).json()
+        response = yield from session.send(replace(request, preferred=lease._server), repeats=False)
     except Unreachable as error:
         session.warn(str(error), f"the lease {lease.name} is waiting: ")
         return None
@@ -123,5 +126,7 @@ def _claim(session: Session, lease: Lease, events: Mapping[str, object] | None =
         if refusal.code == "not_found":
             refusal.problem["detail"] = "the server has no leases, which need a release after 0.4.0"
         raise
+    state: dict[str, Any] = response.json()
+    lease._server = response.server
     lease._update(state, sent)
     return state

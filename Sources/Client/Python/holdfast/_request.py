@@ -21,6 +21,8 @@ class Request:
     idempotency_key: str | None = None
     """Every write has a key, and no read has one."""
     may_have_landed: bool = False
+    preferred: str = ""
+    """The server to try first."""
     is_recent_route: bool = False
     """Whether `not_found` only means that the server's release is too old."""
 

@@ -101,7 +101,7 @@ class Session:
             if time.monotonic() > self._discovered_at + DISCOVERY_SECONDS:
                 yield from self.discover()
             pause = backoff = min(2 * backoff, 1)
-            order = self.servers
+            order = sorted(self.servers, key=request.preferred.__ne__)
             for server in order:
                 try:
                     authorization = self._credentials.headers
