@@ -23,7 +23,7 @@ extension IndexDefinition {
     /// Leaves out the paths that `other` indexes in the same way, whatever their types.
     func subtracting(_ other: IndexDefinition) -> IndexDefinition {
         IndexDefinition(
-            fields: fields.filter { other.kind(of: $0.path) == nil },
+            fields: fields.filter { !other.declares($0.path) },
             texts: texts.filter { !other.texts.contains($0) }, tokenizer: tokenizer, locale: locale)
     }
 
