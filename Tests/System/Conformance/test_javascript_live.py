@@ -56,6 +56,7 @@ def run(server, case):
         "unrelatedSalesCostNothing",
         "editsGiveTheResultOfAQuery",
         "aRefusedResultLeavesTheOthersAlone",
+        "aListOutlastsAFullQuotaOfFeeds",
         "aFetchWithoutStreamsIsEnough",
         "aGuestOutlastsItsTokens",
         "aRefusedRenewalKeepsQueuedWrites",

@@ -82,7 +82,9 @@ export class Subscriptions {
       await sleep(rereadInterval, signal);
     };
     const receive = (/** @type {StreamEvent} */ event) => {
-      if (view.apply(event) || isDue) return;
+      const isApplied = view.apply(event);
+      if (!view.stream) return life.abort();
+      if (isApplied || isDue) return;
       isDue = true;
       // The poll after the stream's end reports the failure.
       reading = reading.then(() => reread(event.server)).catch(() => life.abort());

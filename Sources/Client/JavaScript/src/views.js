@@ -6,7 +6,7 @@ import { namespacePath } from './paths.js';
 import { joinPages, jsonQuery, listPages, Page, runQuery } from './reads.js';
 import { notify } from './tasks.js';
 import { decodeRecord, parseExactly, stringify } from './values.js';
-import { isTransient } from './verdicts.js';
+import { hasCode, isTransient } from './verdicts.js';
 
 /**
  * Entries of a log can share a key.
@@ -47,10 +47,10 @@ export class ListView {
       try {
         const reply = await this.#failover.round({ ...this.#feed(false), ...routing });
         for await (const event of readEvents(reply)) this.#receive(event);
-        return;
+        if (this.#cursor) return;
       } catch (error) {
         // A new list replaces a lost cursor, and gives the reason for any other refusal.
-        if (isTransient(error)) throw error;
+        if (isTransient(error) && !hasCode(error, 'too_many_feeds')) throw error;
       }
     }
     const { namespace, prefix } = this.#range;
@@ -95,12 +95,14 @@ export class ListView {
   /** @param {Api.FeedEvent} event */
   #receive(event) {
     if ('checkpoint' in event) {
-      this.#cursor = event.checkpoint;
+      if (this.#cursor) this.#cursor = event.checkpoint;
       return;
     }
     const entries = event.twin && this.#records.get(event.key) || new Map();
     if (event.deleted) this.#records.delete(event.key);
     else this.#records.set(event.key, entries.set(entryOf(event), event));
+    // The event corrects one of the key's entries, and only a new list shows which.
+    if (event.twin && entries.size > (event.siblings ?? 0) + 1) this.#cursor = undefined;
     this.#hasChanged = true;
   }
 }

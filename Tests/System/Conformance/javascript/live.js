@@ -118,6 +118,18 @@ const cases = {
     assert.ok(count('enter') + count('answer') > 1, received);
   },
 
+  async aListOutlastsAFullQuotaOfFeeds(site) {
+    const watched = globalThis.fetch;
+    const headers = { 'Content-Type': 'application/problem+json' };
+    globalThis.fetch = async (url, options) => /^\/v1\/(streams|changes)/.test(new URL(url).pathname)
+      ? new Response('{"code":"too_many_feeds"}', { status: 503, headers })
+      : watched(url, options);
+    const shows = follow(site, prefix, ['list']);
+    await shows();
+    await till.put('items', `${prefix}a`, { cents: 1 });
+    await shows('a');
+  },
+
   async anOlderServerIsPolled(site) {
     await followsChanges(site);
     assert.equal(received, '');
