@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Teaches schemathesis two rules that OpenAPI cannot express.
 
-`Mesh-Retry` and `series` need an idempotency key, and a field's name is limited in bytes rather than characters.
+`Mesh-Retry`, `Mesh-Idempotency` and `series` need an idempotency key, and a field's name is limited in bytes rather
+than characters.
 """
 
 import uuid
@@ -20,5 +21,5 @@ def before_call(_context, case, _arguments):
     # An increment always needs the key, and schemathesis omits it to check that.
     if case.path.endswith("/increment") or "Idempotency-Key" in case.headers:
         return
-    if case.headers.get("Mesh-Retry") == "true" or "series" in case.query:
+    if case.headers.get("Mesh-Retry") == "true" or "Mesh-Idempotency" in case.headers or "series" in case.query:
         case.headers["Idempotency-Key"] = uuid.uuid4().hex
