@@ -466,7 +466,12 @@ extension Shop {
         let shop = try await Shop()
         for server in servers { try await shop.attempt(sale(Int64(server) + 1), at: server) }
         try await shop.healAndExpectSale(1)
-        #expect(shop.servers.allSatisfy { $0.reader.statistics.counts.retriesUnverified == 0 })
+        // Each server that cancels its own, different amount reports that.
+        let reporters: [Int] = shop.servers.indices.filter {
+            shop.servers[$0].reader.statistics.counts.retriesUnverified > 0
+        }
+        let losers: [Int] = Array(servers.sorted().dropFirst())
+        #expect(reporters == losers)
     }
 
     @Test(arguments: [0, 1])
