@@ -92,8 +92,8 @@ extension StreamResource {
                 "type": "string", "minLength": 1,
                 "description": "`/v1/changes` with its parameters, or `/v1/query/NAMESPACE`.",
             ],
-            "query": .nullable("object", "The body of a live query."),
-            "last_event_id": .nullable("string", "The same as the header `Last-Event-ID`."),
+            "query": ["type": "object", "description": "The body of a live query."],
+            "last_event_id": .text("The same as the header `Last-Event-ID`."),
         ], required: ["path"], isClosed: true)
 
     static let routes: [Route] = [

@@ -45,10 +45,14 @@ final class WriteResource: Sendable {
             throw Problem(.patchTypeRefused, "a patch must have the type \(wanted), not '\(type)'")
         }
         // The replay of a key-only request does not read the patch.
-        if call.request.headers[.idempotency] != nil,
-            (try? StrictJSON.members(of: call.request.body)) == nil
-        {
-            throw Problem(.badFields, "a patch must be a JSON object")
+        if call.request.headers[.idempotency] != nil {
+            let limit: Int = FieldSpecification.nameBytesMax
+            guard let members = try? StrictJSON.members(of: call.request.body),
+                members.allSatisfy({ (1...limit).contains($0.0.utf8.count) })
+            else {
+                throw Problem(
+                    .badFields, "a patch must be a JSON object with names of 1 to \(limit) bytes")
+            }
         }
         return try write(
             .patch(call.request.body), call, fencingToken: call.request.headers[.fencingToken])
