@@ -47,7 +47,7 @@ class PublicAuthority:
         signer = f"-CA {self.root} -CAkey public-root.key"
         self._request(f"{ECDSA} -subj /CN=Issuer {signer} -keyout public-issuer.key -out public-issuer.pem")
 
-    def issue(self, *names: str, key: str = ECDSA, age_days: int = 0) -> Lineage:
+    def issue(self, *names: str, key: str = ECDSA, age_days: float = 0) -> Lineage:
         self._count += 1
         lineage = Lineage(self.sandbox.path / f"lineage-{self._count}")
         lineage.folder.mkdir()
@@ -62,7 +62,7 @@ class PublicAuthority:
         lineage.chain.write_text(certificate.read_text() + (self.sandbox.path / "public-issuer.pem").read_text())
         return lineage
 
-    def _request(self, words: str, age_days: int = 0) -> None:
+    def _request(self, words: str, age_days: float = 0) -> None:
         clock = {"LD_PRELOAD": str(FAKETIME), "FAKETIME": f"{-age_days:+}d"} if age_days else {}
         self.sandbox.run("/usr/bin/openssl", "req", "-x509", "-noenc", "-days", "90", *words.split(), env=clock)
 

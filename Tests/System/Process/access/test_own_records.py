@@ -33,6 +33,15 @@ def test_an_object_changes_hands_only_with_its_fields(server):
     assert problem(server.http("PATCH", "carts/1", {"tea": 3}, owner | PATCH)) == NOT_OWNER
 
 
+def test_a_batch_without_room_for_its_writer_is_accepted_with_a_warning(server):
+    till = server.token("t" * 63, "menu:w")
+    for size, writer in ((800, "t" * 63), (900, None)):
+        writes = [{"op": "put", "key": f"{size}/{number}", "value": "x" * size} for number in range(1000)]
+        response = server.post("/v1/batch", {"namespace": "menu", "writes": writes}, till)
+        assert (response.status, server.get(f"menu/{size}/0").headers["Mesh-Writer"]) == (200, writer)
+        assert ("without a writer" in response.headers.get("Mesh-Warning", "")) == (writer is None)
+
+
 def test_an_erasure_removes_the_writer(centre):
     till = centre.token("till", "_delegate:w", "menu:w")
     secret = centre.post("/v1/tokens/delegated", {"name": "Wilhelmina"}, till).json()["secret"]

@@ -2,6 +2,7 @@
 """Each stream of POST /v1/streams is authorized, and ends, on its own."""
 
 import json
+import socket
 from collections import defaultdict
 
 import pytest
@@ -63,3 +64,24 @@ def test_a_guest_gets_sixteen_streams(server):
     guest = server.http("POST", "/v1/tokens/delegated", {}, invitation).json()["secret"]
     found = outcomes(server, [{"path": FEED + "menu"}] * 17, {"Authorization": f"Bearer {guest}"})
     assert found == [["menu-key"]] * 16 + [["too_many_feeds"]]
+
+
+def test_a_poll_works_while_the_feeds_are_full_and_a_half_close_frees_them(server):
+    till = bearer(server, "till", "menu:r")
+    body = json.dumps([{"path": "/v1/changes?namespace=menu&since=now"}] * 2048)
+    head = f"POST /v1/streams HTTP/1.1\r\nHost: localhost\r\nAuthorization: {till['Authorization']}\r\n"
+    head += f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n\r\n"
+
+    def pager():
+        return server.http("POST", "/v1/changes", {"namespaces": ["menu"], "follow": False}, till).status
+
+    with socket.create_connection(("127.0.0.1", server.http_port), 30) as client:
+        client.sendall((head + body).encode())
+        received = b""
+        while received.count(b"event: open") < 2048:
+            received += client.recv(1 << 20) or pytest.fail(received[-500:].decode())
+        assert pager() == 503
+        poll = server.http("GET", FEED + "menu", None, till).status
+        client.shutdown(socket.SHUT_WR)
+        eventually(lambda: pager() == 200, "a free slot")
+    assert poll == 200

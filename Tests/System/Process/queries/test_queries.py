@@ -9,7 +9,7 @@ import re
 import shlex
 import sqlite3
 import unittest
-from contextlib import closing
+from contextlib import closing, suppress
 from urllib.parse import quote
 
 from harness import ExitCode, Mesh, Sandbox, eventually, request
@@ -293,6 +293,22 @@ class Replicas(QueryCase):
             self.assertEqual((len(self.keys("price=lt.5")), self.warnings("price=lt.5")), (2, expected))
             self.server.stop()
         self.server.start()
+
+    def test_outdated_index_is_rebuilt_before_its_first_query(self):
+        self.load(PRODUCTS, "price:number")
+        self.assertEqual(len(self.keys("price=lt.5")), 2)
+        self.server.stop()
+        path = self.server.data / "index.sqlite"
+        with closing(sqlite3.connect(path)) as database:
+            database.execute("PRAGMA user_version = 1")
+        self.server.start()
+
+        def is_rebuilt():
+            sql = "SELECT 1 FROM namespace, pragma_user_version WHERE name = ? AND whole AND user_version > 1"
+            with suppress(sqlite3.Error), closing(sqlite3.connect(f"file:{path}?mode=ro", uri=True)) as database:
+                return database.execute(sql, [self.name]).fetchone()
+
+        eventually(is_rebuilt, "the new index")
 
     def test_stored_definition_keeps_a_part_for_older_servers(self):
         self.load(PRODUCTS, "price:number", "active:boolean", "Unit Price", "--locale=sv")

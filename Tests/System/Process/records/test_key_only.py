@@ -84,6 +84,62 @@ def test_attempts_on_both_sides_of_a_split_count_once(centre):
         assert [line["value"] for line in lines if "key" in line] == [{"cents": cents}]
 
 
+def feed(node, since=None):
+    """The values after a checkpoint, and the next checkpoint."""
+    path = "/v1/changes?namespace=sales&follow=false" + (f"&since={since}" if since else "")
+    lines = list(map(json.loads, node.get(path, {"Accept": "application/x-ndjson"}).body.splitlines()))
+    return [line["value"] for line in lines if "key" in line], lines[-1]["checkpoint"]
+
+
+def events(node, progress):
+    """The IDs and values that a sink gets. This updates its progress."""
+    response = node.post("/v1/changes", {"namespaces": ["sales"], "follow": False, "progress": progress})
+    found = []
+    for page in map(json.loads, response.body.splitlines()):
+        found += [(event["id"], json.loads(event["text"])) for event in page["events"] if event["type"] == "change"]
+        progress["cursor"] = page["progress"]["cursor"]
+        progress.setdefault("scopes", {}).update(page["progress"].get("scopes", {}))
+    return found
+
+
+def start_with_the_loser(centre):
+    """Returns the loser, which the centre has met, the stopped winner, and their sales."""
+    one, two = sell_on_both_sides(centre)
+    sales = {two: two.get("sales").json()["records"][0]}
+    two.kill()
+    one.start()
+    sales[one] = one.get("sales").json()["records"][0]
+    winner, loser = sorted(sales, key=lambda node: sales[node]["author"])
+    if loser is two:
+        one.kill()
+        two.start()
+    centre.start(f"--mesh-seeds={loser.address}")
+    eventually(lambda: centre.get("sales/1?site=s1").status == 200, "the losing attempt")
+    return loser, winner, sales[loser]["value"], sales[winner]["value"]
+
+
+def test_a_feed_that_sent_the_losing_attempt_corrects_it_and_a_consumer_does_not_repeat(centre):
+    loser, winner, lost, won = start_with_the_loser(centre)
+    progress = {}
+    ((event_id, value),) = events(centre, progress)
+    values, checkpoint = feed(centre)
+    assert [value] == values == [lost]
+
+    def consume(**report):
+        return loser.post("/v1/leases/kitchen/events", {"instance": "i", "namespace": "sales", **report}).json()
+
+    handled = eventually(lambda: consume().get("event"), "the consumer's event")
+    assert not consume(done=handled["id"]).get("event")
+
+    winner.start()
+    eventually(lambda: all(node.get("sales/1?site=s1").json() == won for node in (centre, loser)), "the winner")
+    assert feed(centre, checkpoint)[0] == [won]
+    assert events(centre, progress) == [(event_id, won)]
+    assert events(centre, {}) == [(event_id, won)]
+    eventually(lambda: "retry_unverified" in loser.log.read_text(), "the warning about the amounts")
+    assert not eventually(lambda: (state := consume()).get("held") and state, "the lease").get("event")
+
+
 @pytest.mark.release
 def test_an_old_centre_replicates_both_attempts_and_counts_one_increment(centre):
     one, two = sell_on_both_sides(centre)

@@ -97,6 +97,13 @@ def test_a_later_server_gets_the_key_from_its_neighbour_and_reports_until_then(c
     eventually(lambda: cinema.phone_sees(b) == lineage.der, "b to present it")
 
 
+def test_an_expired_certificate_is_reported(cinema):
+    cinema.start("a")
+    lineage = cinema.public.issue(NAME, age_days=90 - 5 / 86400)
+    assert "no public certificate" not in cinema.command(*lineage.flags).stderr
+    eventually(lambda: cinema.states() == (ExitCode.DEGRADED, {"a": "expired"}), "the expiry")
+
+
 def test_what_cannot_work_is_refused_or_reported(cinema):
     a = cinema.start("a")
     issue = cinema.public.issue
