@@ -180,6 +180,18 @@ private func settledSite(_ count: UInt8, needsMajority: Bool = false) throws -> 
         #expect(!isBusyDue)
     }
 
+    @Test func `have their progress stored after ten events`() {
+        var pace = ProgressPace()
+        let now = Instant(nanoseconds: 0)
+        pace.didSave(now: now)
+        var answers: [Bool] = []
+        for _ in 0..<10 {
+            pace.didHandleEvent()
+            answers.append(pace.allowsSave(isIdle: false, now: now))
+        }
+        #expect(answers == Array(repeating: false, count: 9) + [true])
+    }
+
     @Test(arguments: 0..<60)
     func `are all handled and unflagged at most once under random faults`(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed))

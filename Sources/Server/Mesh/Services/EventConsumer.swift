@@ -49,7 +49,10 @@ final class EventConsumer: Sendable {
 
     func report(_ request: EventRequest, now: Instant) {
         state.withLock { state in
-            if let id = request.done { state.queue.report(id, isDone: true, now: now) }
+            if let id = request.done {
+                state.queue.report(id, isDone: true, now: now)
+                state.pace.didHandleEvent()
+            }
             guard let failure = request.failed else { return }
             state.queue.report(failure.id, isDone: false, now: now)
             let isLong: Bool = failure.error.unicodeScalars.count > Self.errorLengthMax

@@ -38,22 +38,29 @@ package struct EventProgress: Codable, Equatable, Sendable {
 
 /// Limits how often progress is stored, because each save crosses the WAN.
 ///
-/// An idle service may save early, as long as the average stays at one save in each interval.
+/// An idle service may save early, as long as the average stays at one save in each interval. A
+/// busy one saves by count, which limits the events that a crash repeats.
 package struct ProgressPace: Sendable {
     private static let interval: Duration = .seconds(30)
     private static let credit: Duration = .seconds(120)
+    private static let unsavedMax: Int = 10
 
     private var last: Instant = .longAgo
     private var paidUntil: Instant = .longAgo
+    private var unsaved: Int = 0
 
     package init() {}
 
     package func allowsSave(isIdle: Bool, now: Instant) -> Bool {
-        now.since(last) >= Self.interval || (isIdle && paidUntil <= now.advanced(by: Self.credit))
+        now.since(last) >= Self.interval || unsaved >= Self.unsavedMax
+            || (isIdle && paidUntil <= now.advanced(by: Self.credit))
     }
+
+    package mutating func didHandleEvent() { unsaved += 1 }
 
     package mutating func didSave(now: Instant) {
         last = now
+        unsaved = 0
         let limit: Instant = now.advanced(by: Self.credit + Self.interval)
         paidUntil = min(max(paidUntil, now).advanced(by: Self.interval), limit)
     }
