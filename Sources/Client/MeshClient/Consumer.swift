@@ -58,7 +58,7 @@ struct Consumer: Sendable {
                     try await client.nextEvent(self.name, request)
                 }
             } catch {
-                guard SiteClient.RetryAdvice(error) == .later else { throw error }
+                guard RetryAdvice(error) == .later else { throw error }
             }
             try await Task.sleep(for: .milliseconds(100))
         }
@@ -69,8 +69,8 @@ struct Consumer: Sendable {
         if writes.isEmpty { return }
         let key: String = "\(name)/\(event.id)"
         // Each server is tried once. The server schedules the retries, between the other events.
-        let classify: @Sendable (any Error) -> SiteClient.RetryAdvice = { error in
-            SiteClient.RetryAdvice(error) == .final ? .final : .elsewhere
+        let classify: @Sendable (any Error) -> RetryAdvice = { error in
+            RetryAdvice(error) == .final ? .final : .elsewhere
         }
         _ = try await site.run(WriteAttempts(), within: .seconds(10), classify: classify) {
             (client: NodeClient) async throws -> WriteView in

@@ -84,7 +84,7 @@ package struct LeaseKeeper: Sendable {
             sent = ContinuousClock.now
             let state: LeaseState
             do { state = try await claim() } catch {
-                guard SiteClient.RetryAdvice(error) == .later else { throw error }
+                guard RetryAdvice(error) == .later else { throw error }
                 continue
             }
             let fence: UInt64? = state.held ? state.fence : nil

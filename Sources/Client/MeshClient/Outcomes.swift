@@ -25,7 +25,7 @@ public enum FailureOutcome: String, Sendable {
     public init?(_ error: any Error) {
         if let undecided = error as? OutcomeUnknown {
             self = undecided.mayBeApplied ? .unknown : .unavailable
-        } else if SiteClient.RetryAdvice(error) == .later {
+        } else if RetryAdvice(error) == .later {
             self = .unavailable
         } else if error is Problem {
             self = .refused

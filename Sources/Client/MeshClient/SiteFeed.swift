@@ -53,7 +53,7 @@ public struct SiteFeed: AsyncSequence, Sendable {
                         return line
                     }
                 } catch {
-                    switch SiteClient.RetryAdvice(error) {
+                    switch RetryAdvice(error) {
                     case .final: throw error
                     case .later: break
                     case .elsewhere:

@@ -18,22 +18,12 @@ from .console import SCREENS, ConsoleTest
 
 class ExampleShop(ConsoleTest):
     def start(self, dev):
-        flags = [
-            "--dev",
-            "--example=shop",
-            "--data=kept",
-            f"--http-listen=127.0.0.1:{dev.http_port}",
-        ]
+        flags = ["--dev", "--example=shop", "--data=kept", f"--http-listen=127.0.0.1:{dev.http_port}"]
         flags.append(f"--http-hosts={LAN_HOST}")
-        dev.process = self.sandbox.spawn(
-            self.sandbox.path / "meshd", *flags, log=dev.log
-        )
+        dev.process = self.sandbox.spawn(self.sandbox.path / "meshd", *flags, log=dev.log)
         dev.wait_for_log("meshd: ready")
         banner = dev.log.read_text()
-        self.ports = {
-            name: int(port)
-            for name, port in re.findall(r"(\S+) +http://[\d.]+:(\d+) \(mesh", banner)
-        }
+        self.ports = {name: int(port) for name, port in re.findall(r"(\S+) +http://[\d.]+:(\d+) \(mesh", banner)}
         link = re.search(r"http\S+#token=(\S+)&demo=(\d+)", banner)
         self.token, self.ports["switches"] = link[1], int(link[2])
         # A service worker from an older mesh would intercept a link to the API's port.
@@ -42,9 +32,7 @@ class ExampleShop(ConsoleTest):
         self.see("Market shop", "Harbour stock as of")
 
     def records(self, server, path):
-        return request(self.ports[server], "GET", f"/v1/records/{path}").json()[
-            "records"
-        ]
+        return request(self.ports[server], "GET", f"/v1/records/{path}").json()["records"]
 
     def switch(self, path, state):
         self.find(f"//button[@value='{path}']").click()
@@ -53,9 +41,7 @@ class ExampleShop(ConsoleTest):
     def add(self, product, size):
         count = self.text("#basket").count("€")
         self.find(f"//button[@value='{product}/{size}'][not(@disabled)]").click()
-        eventually(
-            lambda: self.text("#basket").count("€") > count, "the item in the basket"
-        )
+        eventually(lambda: self.text("#basket").count("€") > count, "the item in the basket")
 
     def pay(self, outcome):
         self.find("//*[@id='pay']").click()
@@ -63,14 +49,10 @@ class ExampleShop(ConsoleTest):
 
     def see_pictures(self, count):
         loaded = "return [...document.querySelectorAll('li img')].filter(image => image.naturalWidth).length"
-        eventually(
-            lambda: self.browser.execute_script(loaded) == count, f"{count} pictures"
-        )
+        eventually(lambda: self.browser.execute_script(loaded) == count, f"{count} pictures")
 
     def test_a_day_with_faults_and_a_second_start(self):
-        shutil.copy(
-            self.sandbox.programs / "meshd", self.sandbox.path
-        )  # It needs no file beside it.
+        shutil.copy(self.sandbox.programs / "meshd", self.sandbox.path)  # It needs no file beside it.
         dev = Server(self.sandbox, "dev")
         self.start(dev)
         self.addCleanup(dev.stop)
@@ -86,19 +68,10 @@ class ExampleShop(ConsoleTest):
         self.see("€90.00", within="#coat-ochre h2")
         self.assertEqual(self.records("centre", "returns?site=market"), [])
         self.switch("wan/market", True)
-        eventually(
-            lambda: len(self.records("centre", "sales?site=market")) == 5,
-            "the sales at the centre",
-        )
-        photo = eventually(
-            lambda: self.records("centre", "photos?site=market"),
-            "the photo at the centre",
-        )[0]
+        eventually(lambda: len(self.records("centre", "sales?site=market")) == 5, "the sales at the centre")
+        photo = eventually(lambda: self.records("centre", "photos?site=market"), "the photo at the centre")[0]
         path = f"/v1/files/photos/{photo['key']}?site=market"
-        eventually(
-            lambda: request(self.ports["centre"], "GET", path).body == self.photo,
-            "the whole photo",
-        )
+        eventually(lambda: request(self.ports["centre"], "GET", path).body == self.photo, "the whole photo")
         self.see("Harbour\t14\t25\t16\t8", within="#coat-ochre")
 
         self.browser.get("about:blank")
@@ -107,29 +80,14 @@ class ExampleShop(ConsoleTest):
         self.see("Here\t0\t4\t4", within="#coat-navy")
         self.see_pictures(13)
         (self.sandbox.path / "kept/page/offer.txt").write_text("Sale")
-        self.assertIn(
-            "shop 1.4",
-            self.sandbox.run(
-                "meshctl", "content", "publish", "shop", "kept/page"
-            ).stdout,
-        )
+        self.assertIn("shop 1.4", self.sandbox.run("meshctl", "content", "publish", "shop", "kept/page").stdout)
 
     def check_access(self):
         bearer = {"Authorization": f"Bearer {self.token}"}
         self.assertNotIn(self.token, self.browser.current_url)
-        self.assertEqual(
-            request(
-                self.ports["market-1"], "PUT", "/v1/records/availability/x", 1, bearer
-            ).status,
-            403,
-        )
-        self.assertEqual(
-            request(self.ports["switches"], "POST", "/wan/market/off").status, 403
-        )
-        self.assertIn(
-            "--example needs --dev",
-            self.sandbox.run("meshd", "--example=shop", check=False).stderr,
-        )
+        self.assertEqual(request(self.ports["market-1"], "PUT", "/v1/records/availability/x", 1, bearer).status, 403)
+        self.assertEqual(request(self.ports["switches"], "POST", "/wan/market/off").status, 403)
+        self.assertIn("--example needs --dev", self.sandbox.run("meshd", "--example=shop", check=False).stderr)
 
     def browse_and_sell(self):
         self.see_pictures(12)
@@ -149,24 +107,13 @@ class ExampleShop(ConsoleTest):
 
     def work_offline(self):
         self.click("Cut a price in 20 s")
-        eventually(
-            lambda: re.search(r"€90.00 in 1?\d s", self.text("#coat-ochre")),
-            "the announcement",
-        )
+        eventually(lambda: re.search(r"€90.00 in 1?\d s", self.text("#coat-ochre")), "the announcement")
         self.see("€120.00", within="#coat-ochre h2")
         self.switch("wan/market", False)
         delivery = {"Idempotency-Key": "delivery"}
-        request(
-            self.ports["harbour-1"],
-            "POST",
-            "/v1/records/stock/coat-ochre/M/increment",
-            {"by": 5},
-            delivery,
-        )
+        request(self.ports["harbour-1"], "POST", "/v1/records/stock/coat-ochre/M/increment", {"by": 5}, delivery)
         # The padding makes the photo larger than one record.
-        self.photo = (
-            self.sandbox.path / "kept/page/pictures/jumper-green.svg"
-        ).read_bytes() + b" " * 200_000
+        self.photo = (self.sandbox.path / "kept/page/pictures/jumper-green.svg").read_bytes() + b" " * 200_000
         (self.sandbox.path / "photo.svg").write_bytes(self.photo)
         self.click("Return")
         self.control("photo").send_keys(str(self.sandbox.path / "photo.svg"))
@@ -176,16 +123,12 @@ class ExampleShop(ConsoleTest):
     def scan(self):
         image = self.sandbox.path / "poster.png"
         self.find("//*[@id='poster']/img").screenshot(str(image))
-        return subprocess.check_output(
-            ["zbarimg", "--raw", "--quiet", "--nodbus", image], text=True
-        ).strip()
+        return subprocess.check_output(["zbarimg", "--raw", "--quiet", "--nodbus", image], text=True).strip()
 
     def open_as_guest(self, link):
         self.browser.switch_to.new_window("tab")
         self.browser.get(link)
-        return self.browser.current_window_handle, eventually(
-            lambda: self.text("#code"), "the pickup code"
-        )
+        return self.browser.current_window_handle, eventually(lambda: self.text("#code"), "the pickup code")
 
     def reserve(self, sku):
         self.find(f"//button[@value='{sku}'][not(@disabled)]").click()
@@ -196,28 +139,17 @@ class ExampleShop(ConsoleTest):
 
     def rival(self, link):
         """Return the name of a guest without a browser, and a function that sends its requests to market-2."""
-        port, invitation = (
-            self.ports["market-2"],
-            {"Authorization": f"Bearer {link.split('#')[1]}"},
-        )
-        self.assertEqual(
-            request(port, "GET", "/v1/records/baskets", None, invitation).status, 403
-        )
+        port, invitation = (self.ports["market-2"], {"Authorization": f"Bearer {link.split('#')[1]}"})
+        self.assertEqual(request(port, "GET", "/v1/records/baskets", None, invitation).status, 403)
         guest = request(port, "POST", "/v1/tokens/delegated", {}, invitation).json()
         bearer = {"Authorization": f"Bearer {guest['secret']}"}
         return (
             guest["name"],
-            lambda verb, path, body=None: (
-                request(port, verb, f"/v1/records/{path}", body, bearer).status
-            ),
+            lambda verb, path, body=None: request(port, verb, f"/v1/records/{path}", body, bearer).status,
         )
 
     def reserve_from_a_phone(self):
-        kiosk, link, turn_to = (
-            self.browser.current_window_handle,
-            self.scan(),
-            self.browser.switch_to.window,
-        )
+        kiosk, link, turn_to = (self.browser.current_window_handle, self.scan(), self.browser.switch_to.window)
         self.add("jumper-green", "L")
         # Like a phone, this origin has storage of its own and is not a secure context.
         phone, code = self.open_as_guest(link.replace("127.0.0.1", LAN_HOST))
@@ -225,29 +157,15 @@ class ExampleShop(ConsoleTest):
         self.see(f"Ready. Show {code}", "Here\t6\t14\t0\t0")
 
         name, send = self.rival(link)
-        wanted, [hold] = (
-            f"baskets/wanted/{name}",
-            self.records("market-1", "baskets?prefix=holds/"),
-        )
+        wanted, [hold] = (f"baskets/wanted/{name}", self.records("market-1", "baskets?prefix=holds/"))
         for path in "baskets", f"baskets/{hold['key']}", "sales":
             self.assertEqual(send("GET", path), 403)
-        for path in (
-            f"baskets/holds/{name}/jumper-green/L",
-            f"{wanted}/jumper-green/L?ttl=2h",
-        ):
+        for path in (f"baskets/holds/{name}/jumper-green/L", f"{wanted}/jumper-green/L?ttl=2h"):
             self.assertEqual(send("PUT", path, {}), 403)
-        eventually(
-            lambda: self.records("market-2", "baskets?prefix=holds/"),
-            "the hold at the other server",
-        )
+        eventually(lambda: self.records("market-2", "baskets?prefix=holds/"), "the hold at the other server")
         for sku, body in ("junk", b"\xff"), ("jumper-green/L", {"state": "held"}):
             self.assertEqual(send("PUT", f"{wanted}/{sku}", body), 201)
-        eventually(
-            lambda: (
-                self.answers(name) == {"junk": "declined", "jumper-green/L": "declined"}
-            ),
-            "two refusals",
-        )
+        eventually(lambda: self.answers(name) == {"junk": "declined", "jumper-green/L": "declined"}, "two refusals")
         turn_to(kiosk)
         self.see(code, "Wool jumper, Green, L", within="#reservations")
         self.find("//button[@value='jumper-green/L'][@disabled]")
@@ -266,9 +184,7 @@ class ExampleShop(ConsoleTest):
         turn_to(phone)
         for sku in "jumper-green/M", "jumper-green/S", "coat-navy/L":
             self.reserve(sku)
-        eventually(
-            lambda: self.text("#guest").count("Ready") == 3, "three reservations"
-        )
+        eventually(lambda: self.text("#guest").count("Ready") == 3, "three reservations")
         turn_to(kiosk)
         self.look("shop-reservations")
         self.find("//*[@aria-label='Decline: Wool jumper, Green, M']").click()
@@ -277,22 +193,16 @@ class ExampleShop(ConsoleTest):
         self.see(f"Ready. Show {code}", "Raincoat, Navy, L", "Sorry")
         self.look("shop-guest")
         self.resize("phone")
-        self.assertLess(
-            self.find("//*[@id='guest']").size["height"], SCREENS["phone"][1] / 5
-        )
+        self.assertLess(self.find("//*[@id='guest']").size["height"], SCREENS["phone"][1] / 5)
         self.find("//*[@aria-label='Remove Wool jumper, Green, S']").click()
 
         # The till also works without a secure context.
-        self.browser.get(
-            f"{link.split('guest.html')[0].replace('127.0.0.1', LAN_HOST)}#token={self.token}"
-        )
+        self.browser.get(f"{link.split('guest.html')[0].replace('127.0.0.1', LAN_HOST)}#token={self.token}")
         self.resize(None)
         self.find("//*[@aria-label='To till: Raincoat, Navy, L']").click()
         self.see("Pay €120.00")
         self.pay("Sold for €120.00")
-        eventually(
-            lambda: not self.text("#reservations"), "the end of the reservations"
-        )
+        eventually(lambda: not self.text("#reservations"), "the end of the reservations")
         self.see("Here\t0\t5\t4", within="#coat-navy")
         self.browser.close()
         turn_to(kiosk)
@@ -300,10 +210,7 @@ class ExampleShop(ConsoleTest):
 
     def reserve_without_the_server_of_the_page(self, tab, code):
         kiosk = self.browser.current_window_handle
-        link = eventually(
-            lambda: (link := self.scan()) != self.link and link,
-            "a code for the other server",
-        )
+        link = eventually(lambda: (link := self.scan()) != self.link and link, "a code for the other server")
         self.browser.switch_to.window(tab)
         self.browser.refresh()
         self.reserve("jumper-green/L")
@@ -311,9 +218,7 @@ class ExampleShop(ConsoleTest):
         self.browser.close()
         self.browser.switch_to.window(kiosk)
         # Without a secure context, the phone has to scan again.
-        self.assertEqual(
-            self.open_as_guest(link.replace("127.0.0.1", LAN_HOST))[1], self.code
-        )
+        self.assertEqual(self.open_as_guest(link.replace("127.0.0.1", LAN_HOST))[1], self.code)
         self.see("Wool jumper, Green, M", "Sorry", within="#guest")
         self.browser.close()
         self.browser.switch_to.window(kiosk)
@@ -323,21 +228,14 @@ class ExampleShop(ConsoleTest):
         self.browser.switch_to.window(kiosk)
         self.add("coat-navy", "L")
         till = self.browser.execute_script("return sessionStorage.till")
-        eventually(
-            lambda: self.records("market-2", f"baskets?prefix={till}"),
-            "the basket at the other server",
-        )
+        eventually(lambda: self.records("market-2", f"baskets?prefix={till}"), "the basket at the other server")
         # Without caches, the files can come only from the other server.
-        self.browser.execute_script(
-            "return navigator.serviceWorker.ready.then(() => caches.delete('shop'))"
-        )
+        self.browser.execute_script("return navigator.serviceWorker.ready.then(() => caches.delete('shop'))")
         self.browser.execute_cdp_cmd("Network.clearBrowserCache", {})
         self.browser.execute_cdp_cmd("ServiceWorker.enable", {})
         self.browser.execute_cdp_cmd("ServiceWorker.stopAllWorkers", {})
         self.switch("servers/market-1", False)
-        self.assertRaises(
-            ConnectionRefusedError, request, self.ports["market-1"], "GET", "/livez"
-        )
+        self.assertRaises(ConnectionRefusedError, request, self.ports["market-1"], "GET", "/livez")
         self.browser.refresh()
         self.see("Served by market-2", "Pay €120.00")
         self.see_pictures(13)
@@ -362,25 +260,11 @@ class ExampleShop(ConsoleTest):
         # Release 0.3.0 stored open sales like this. The second is for a size that is sold out.
         for name, sku in ("old-1", "jumper-green/S"), ("old-2", "jumper-green/XL"):
             items = [{"key": name, "sku": sku, "label": sku, "cents": 1100}]
-            sale = json.dumps(
-                {
-                    "id": name,
-                    "at": "2026-01-01T10:00:00Z",
-                    "items": items,
-                    "isRetry": True,
-                }
-            )
-            self.browser.execute_script(
-                "localStorage[arguments[0]] = arguments[1]", f"sale/{name}", sale
-            )
+            sale = json.dumps({"id": name, "at": "2026-01-01T10:00:00Z", "items": items, "isRetry": True})
+            self.browser.execute_script("localStorage[arguments[0]] = arguments[1]", f"sale/{name}", sale)
         self.browser.refresh()
-        stored = (
-            "return Object.keys(localStorage).filter(key => key.startsWith('sale/'))"
-        )
-        eventually(
-            lambda: not self.browser.execute_script(stored),
-            "the queue to take the old sales",
-        )
+        stored = "return Object.keys(localStorage).filter(key => key.startsWith('sale/'))"
+        eventually(lambda: not self.browser.execute_script(stored), "the queue to take the old sales")
         self.browser.refresh()
         self.see("Not sent yet: €356.00", "Not confirmed yet: €11.00")
         self.assertEqual(self.text("#till").count("Cancel"), 1)
@@ -396,7 +280,5 @@ class ExampleShop(ConsoleTest):
         if path := os.environ.get("SHOP_SCREENSHOT"):
             self.see("may have changed")
             self.browser.execute_script("scrollTo(0, 0)")
-            image = self.browser.execute_cdp_cmd(
-                "Page.captureScreenshot", {"format": "webp", "quality": 80}
-            )
+            image = self.browser.execute_cdp_cmd("Page.captureScreenshot", {"format": "webp", "quality": 80})
             Path(path).write_bytes(base64.b64decode(image["data"]))

@@ -20,7 +20,10 @@ export class Lease {
   #claim;
   #reporter;
   #endsAt = 0;
-  /** Only the server that has granted a lease can renew it. @type {Partial<Call>} */
+  /**
+   * Only the server that has granted a lease can renew it.
+   * @type {Partial<Call>}
+   */
   #routing = { isRecentRoute: true };
 
   /** @param {Failover} failover @param {string} name @param {boolean} [majority] */
