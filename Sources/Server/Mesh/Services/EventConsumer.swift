@@ -14,6 +14,13 @@ package typealias ServiceEvent = (id: String, record: MeshRecord, isRepeat: Bool
 
 /// Runs one holder's `ConsumerQueue`, and prepares its progress for storing. Blocks on the disk.
 final class EventConsumer: Sendable {
+    /// What becomes of the progress in the lease's record.
+    enum ProgressUpdate {
+        case changed(EventProgress)
+        case unchanged
+        case unconfirmed
+    }
+
     private struct State {
         var queue: ConsumerQueue
         /// Errors may quote a record, so they stay out of the store and of the log.
@@ -109,16 +116,19 @@ final class EventConsumer: Sendable {
 
     func didSave(now: Instant) { state.withLock { $0.pace.didSave(now: now) } }
 
-    /// Returns the progress for the lease's record, or nil if that should stay as it is.
+    /// The lease's record has gone back to `stored`, so the progress must be saved again.
+    func didRevert(to stored: EventProgress?) { state.withLock { $0.saved = stored } }
+
+    /// Prepares the progress for the lease's record.
     ///
     /// Progress must not outlive what the handler wrote, which is in other logs. So the neighbours
     /// that respond must first confirm every namespace that has changed.
     func progressToStore(confirmedBy neighbours: Int, _ confirmer: Confirmer) async throws
-        -> EventProgress?
+        -> ProgressUpdate
     {
         let before: State = state.withLock { $0 }
         let progress: EventProgress = before.queue.progress
-        guard progress != before.saved else { return nil }
+        guard progress != before.saved else { return .unchanged }
         let end: FeedPosition = store.lastPosition
         let certificate: Certificate = store.fleetConfig.certificate
         let changed: [Scope] = try store.scopes().filter {
@@ -133,12 +143,12 @@ final class EventConsumer: Sendable {
                 continuation.resume(returning: $0.isMet)
             }
         }
-        guard isConfirmed else { return nil }
+        guard isConfirmed else { return .unconfirmed }
         let recent: EventProgress = try await reader.records.shorten(progress, of: reader.name)
         state.withLock { state in
             state.saved = progress
             state.confirmed = end
         }
-        return recent
+        return .changed(recent)
     }
 }

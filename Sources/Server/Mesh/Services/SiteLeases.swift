@@ -302,6 +302,7 @@ package final class SiteLeases: Sendable {
                 // Progress that cannot be stored must not hold up the claim.
                 let earlier: EventProgress? = stored[own]?.progress
                 state.withLock { $0.services[name]?.election.record.progress = earlier }
+                service.consumer?.didRevert(to: earlier)
                 throw error
             }
         }
@@ -354,11 +355,15 @@ package final class SiteLeases: Sendable {
         let backlog: UInt64? = facts.backlog?.count
         guard hasEnded || consumer.isDue(isIdle: backlog == 0, now: now) else { return }
         let neighbours: Int = reach.near(at: now).keys.count(where: reach.hasBarriers)
-        let progress: EventProgress? = try await consumer.progressToStore(
+        let update: EventConsumer.ProgressUpdate = try await consumer.progressToStore(
             confirmedBy: neighbours, confirmer)
+        // The save stays due. The backlog waits with it, or every attempt would write a record.
+        if case .unconfirmed = update { return }
         let hasChanged: Bool = state.withLock { state -> Bool in
             let before: LeaseRecord? = state.services[name]?.election.record
-            if let progress { state.services[name]?.election.record.progress = progress }
+            if case .changed(let progress) = update {
+                state.services[name]?.election.record.progress = progress
+            }
             if !hasEnded { state.services[name]?.election.record.backlog = backlog }
             return state.services[name]?.election.record != before
         }
