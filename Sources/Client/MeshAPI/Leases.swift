@@ -1,32 +1,30 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// The body of `POST /v1/leases/{name}`, which claims or renews a lease.
-public struct LeaseRequest: Codable, Sendable {
+package struct LeaseRequest: Codable, Sendable {
     /// Identifies the process. It is random, and has up to 64 bytes.
-    public var instance: String
+    package var instance: String
     /// Whether the instance holds only while its server reaches most of the site's servers.
-    public var majority: Bool?
+    package var majority: Bool?
 
-    /// Creates a request.
-    public init(instance: String, majority: Bool = false) {
+    package init(instance: String, majority: Bool = false) {
         self.instance = instance
         self.majority = majority
     }
 }
 
 /// Whether an instance holds a lease.
-public struct LeaseState: Codable, Equatable, Sendable {
+package struct LeaseState: Codable, Equatable, Sendable {
     /// Whether the instance that asked is the holder.
-    public var held: Bool
+    package var held: Bool
     /// The fencing number, which grows with every change of holder; nil unless `held`.
-    public var fence: UInt64?
+    package var fence: UInt64?
     /// The holder's server, as `SITE/NAME`; nil if none is known.
-    public var holder: String?
+    package var holder: String?
     /// How long after sending the request the instance may act; 0 unless `held`.
-    public var ttlMs: Int
+    package var ttlMs: Int
 
-    /// Creates a state.
-    public init(held: Bool, fence: UInt64?, holder: String?, ttlMs: Int) {
+    package init(held: Bool, fence: UInt64?, holder: String?, ttlMs: Int) {
         self.held = held
         self.fence = fence
         self.holder = holder
@@ -35,36 +33,34 @@ public struct LeaseState: Codable, Equatable, Sendable {
 }
 
 /// The body of `POST /v1/leases/{name}/events`, which also claims or renews the lease.
-public struct EventRequest: Codable, Sendable {
+package struct EventRequest: Codable, Sendable {
     /// An event whose handler has failed.
-    public struct Failure: Codable, Sendable {
+    package struct Failure: Codable, Sendable {
         /// The event's ID.
-        public var id: String
+        package var id: String
         /// What went wrong.
-        public var error: String
+        package var error: String
 
-        /// Creates a report.
-        public init(id: String, error: String) {
+        package init(id: String, error: String) {
             self.id = id
             self.error = error
         }
     }
 
     /// Identifies the process, as in `LeaseRequest`.
-    public var instance: String
+    package var instance: String
     /// Whether the instance holds only while its server reaches most of the site's servers.
-    public var majority: Bool?
+    package var majority: Bool?
     /// The namespace to consume.
-    public var namespace: String
+    package var namespace: String
     /// Restricts the keys.
-    public var prefix: String?
+    package var prefix: String?
     /// The ID of the previous event, if it was handled and its writes are stored.
-    public var done: String?
+    package var done: String?
     /// The previous event, if its handler failed.
-    public var failed: Failure?
+    package var failed: Failure?
 
-    /// Creates a request.
-    public init(
+    package init(
         instance: String, majority: Bool = false, namespace: String, prefix: String? = nil,
         done: String? = nil, failed: Failure? = nil
     ) {
@@ -78,18 +74,17 @@ public struct EventRequest: Codable, Sendable {
 }
 
 /// The response to an `EventRequest`.
-public struct EventResponse: Decodable, Sendable {
+package struct EventResponse: Decodable, Sendable {
     /// A change for the holder to handle.
-    public struct Event: Decodable, Sendable {
+    package struct Event: Decodable, Sendable {
         /// Identifies the event on every server.
-        public var id: String
+        package var id: String
         /// Whether a handler may have been given this event before.
-        public var `repeat`: Bool
+        package var `repeat`: Bool
         /// The change.
-        public var record: RecordView
+        package var record: RecordView
 
-        /// Creates an event.
-        public init(id: String, isRepeat: Bool, record: RecordView) {
+        package init(id: String, isRepeat: Bool, record: RecordView) {
             self.id = id
             self.repeat = isRepeat
             self.record = record
@@ -97,20 +92,18 @@ public struct EventResponse: Decodable, Sendable {
     }
 
     /// The state of the lease, whose members are at the top level of the JSON.
-    public var lease: LeaseState
+    package var lease: LeaseState
     /// Nil if no event is due, or the instance is not the holder.
-    public var event: Event?
+    package var event: Event?
 
     private enum CodingKeys: String, CodingKey { case event }
 
-    /// Creates a response.
-    public init(lease: LeaseState, event: Event?) {
+    package init(lease: LeaseState, event: Event?) {
         self.lease = lease
         self.event = event
     }
 
-    /// Decodes a response.
-    public init(from decoder: any Decoder) throws {
+    package init(from decoder: any Decoder) throws {
         lease = try LeaseState(from: decoder)
         event = try decoder.container(keyedBy: CodingKeys.self)
             .decodeIfPresent(Event.self, forKey: .event)
@@ -146,23 +139,23 @@ extension EventResponse {
 }
 
 /// The response to `GET /v1/leases`.
-public struct LeasesView: Codable, Sendable {
+package struct LeasesView: Codable, Sendable {
     /// One service of a site.
-    public struct Lease: Codable, Sendable {
+    package struct Lease: Codable, Sendable {
         /// The lease's name.
-        public var name: String
+        package var name: String
         /// `held`, `vacant`, or `unknown` if the responding server has no recent news.
-        public var state: String
+        package var state: String
         /// The holder's server as `SITE/NAME`, or the last known one if the state is `unknown`.
-        public var holder: String?
+        package var holder: String?
         /// The latest fencing number.
-        public var fence: UInt64
+        package var fence: UInt64
         /// The namespace that the service consumes, if any.
-        public var namespace: String?
+        package var namespace: String?
         /// At most this many events wait; nil unless a consumer holds the lease.
-        public var backlog: UInt64?
+        package var backlog: UInt64?
         /// The events that are set aside.
-        public var failed: [FailedEvent] = []
+        package var failed: [FailedEvent] = []
 
         package init(name: String, state: String, holder: String?, fence: UInt64) {
             self.name = name
@@ -173,13 +166,13 @@ public struct LeasesView: Codable, Sendable {
     }
 
     /// An event whose handler keeps failing.
-    public struct FailedEvent: Codable, Sendable {
+    package struct FailedEvent: Codable, Sendable {
         /// The event's ID.
-        public var id: String
+        package var id: String
         /// Its key, if the record still exists and the client may read it.
-        public var key: String?
+        package var key: String?
         /// The handler's last error. Only the holder's server knows it.
-        public var error: String?
+        package var error: String?
 
         package init(id: String, key: String?, error: String?) {
             self.id = id
@@ -189,9 +182,9 @@ public struct LeasesView: Codable, Sendable {
     }
 
     /// The API version.
-    public var v: Int = meshAPIVersion
+    package var v: Int = meshAPIVersion
     /// Sorted by name.
-    public var leases: [Lease]
+    package var leases: [Lease]
 
     package init(leases: [Lease]) { self.leases = leases }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import MeshAPI
+package import MeshAPI
 
 #if canImport(FoundationEssentials)
     internal import FoundationEssentials
@@ -11,18 +11,18 @@ public import MeshAPI
 /// The single requests of a service that runs once per site. They need the grant `_leases:w`.
 extension NodeClient {
     /// Claims or renews a lease. Repeat this every 500 ms.
-    public func renewLease(_ name: String, _ request: LeaseRequest) async throws -> LeaseState {
+    package func renewLease(_ name: String, _ request: LeaseRequest) async throws -> LeaseState {
         try await send("POST", Self.leasePath(name), body: Array(try MeshJSON.encode(request)))
     }
 
     /// Ends an instance's lease, or withdraws its claim.
-    public func releaseLease(_ name: String, instance: String) async throws {
+    package func releaseLease(_ name: String, instance: String) async throws {
         let path: String = Self.leasePath(name) + "?instance=\(Path.escape(instance))"
         _ = try await connection.perform(APICall(method: "DELETE", path: path))
     }
 
     /// Renews a lease, reports the previous event, and waits up to a second for the next.
-    public func nextEvent(_ name: String, _ request: EventRequest) async throws -> EventResponse {
+    package func nextEvent(_ name: String, _ request: EventRequest) async throws -> EventResponse {
         let body = Array(try MeshJSON.encode(request))
         var call = APICall("POST", Self.leasePath(name) + "/events", json: body)
         call.wait = .seconds(1)
@@ -30,7 +30,7 @@ extension NodeClient {
     }
 
     /// Lists the leases of this server's site, or at the centre those of another.
-    public func leases(site: String? = nil) async throws -> LeasesView {
+    package func leases(site: String? = nil) async throws -> LeasesView {
         try await get("/v1/leases" + Path.site(site))
     }
 

@@ -33,7 +33,7 @@ extension NodeClient {
         public var retry: Bool = false
         /// Whether a batch may skip the puts that would not change their register.
         public var skipUnchanged: Bool = false
-        /// Who holds the rights of an increment: `centre` or `site`. Other writes ignore it.
+        /// Who holds the rights of an increment: `central` or `site`. Other writes ignore it.
         public var holder: String?
         /// How many rights an increment of 0 moves to `holder`; nil for all.
         public var rights: Int64?

@@ -32,7 +32,7 @@ public struct MeshWrite: Sendable {
     public var ttl: Duration?
     /// Gives a put to a log the next receipt number of this series. It needs an idempotency key.
     public var series: String?
-    /// The name of the `Holder` that gets an increment's rights, not yet validated.
+    /// The name of the `RightsMove.Holder` that gets an increment's rights, not yet validated.
     package var holder: String?
     /// How many rights an increment of 0 moves; nil for all.
     package var rights: Int64?
@@ -112,7 +112,7 @@ public struct MeshWriteOptions: Sendable {
     public var idempotencyKey: String?
     /// Whether the idempotency key alone identifies the request, so that a retry with other writes
     /// returns a result too, instead of failing with `idempotencyMismatch`.
-    public var isIdentifiedByKey: Bool = false
+    package var isIdentifiedByKey: Bool = false
     /// Marks the write in the change feed, so that a connector can skip its own writes.
     public var origin: String?
     /// Set this if an earlier attempt with the same idempotency key got no definite result. A

@@ -6,36 +6,8 @@ internal import MeshReplication
 internal import MeshStore
 internal import MeshTrust
 
-/// Sets a site's stock aside for the centre, or returns it. Only a central server does so.
+/// An increment can set a site's stock aside for the centre, or return it.
 extension MeshWrite {
-    /// Who may subtract a part of a site's counter.
-    public enum Holder: String, Sendable {
-        /// Only the centre, even while the site is offline.
-        case central
-        /// The site's servers, as is usual.
-        case site
-    }
-
-    /// Adds to a counter, and gives the rights to that amount to `holder`.
-    public static func increment(
-        _ key: String, in namespace: String, by amount: Int64, holder: Holder
-    ) -> MeshWrite {
-        var write: MeshWrite = .increment(key, in: namespace, by: amount)
-        write.holder = holder.rawValue
-        return write
-    }
-
-    /// Moves rights without changing the counter's value.
-    ///
-    /// - Parameter amount: nil for all that the other side has, which may be none.
-    public static func moveRights(
-        of key: String, in namespace: String, to holder: Holder, amount: Int64? = nil
-    ) -> MeshWrite {
-        var write: MeshWrite = .increment(key, in: namespace, by: 0, holder: holder)
-        write.rights = amount
-        return write
-    }
-
     func validatedMove() throws(MeshError) -> RightsMove? {
         if holder == nil, rights == nil { return nil }
         guard case .increment(let amount, _) = operation, amount >= 0 else {
