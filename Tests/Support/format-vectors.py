@@ -256,6 +256,7 @@ def write_record_extensions() -> None:
         ("automatic", "Tag 137: the tombstone of an expired key.", b"\2" + record({137: b""}, b"", b"")[1:]),
         ("writer", "Tag 141: written by the token `ann`, delegated by `door`.", record({141: b"door/ann"})),
         ("shape", "Tag 142: a key-only request for `tea` and `soup` in menu@all.", record({142: shape})),
+        ("retried", "Tag 143: the request had `Mesh-Retry`.", record({143: b""})),
     ):
         write("record", f"{name}-ok", comment, data)
     for name, fault, data in (
@@ -270,6 +271,7 @@ def write_record_extensions() -> None:
         ("automatic", "The mark is not empty.", b"\2" + record({137: b"\1"}, b"", b"")[1:]),
         ("writer", "The writer has three names.", record({141: b"a/b/c"})),
         ("shape", "The shape has nine bytes.", record({142: shape + b"\0"})),
+        ("retried", "The mark is not empty.", record({143: b"\1"})),
     ):
         write("record", f"{name}-ignored-ok", f"{fault} The record is valid, and the extension counts as absent.", data)
 

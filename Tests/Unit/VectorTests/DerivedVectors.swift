@@ -206,6 +206,11 @@ enum FeedVectors {
         #expect(RequestShape(try record("shape-ignored").extensions) == nil)
     }
 
+    @Test func `mark a retried request in extension 143`() throws {
+        #expect(try record("retried").isRetried)
+        #expect(try !record("retried-ignored").isRetried)
+    }
+
     @Test func `treat a malformed record extension as absent`() throws {
         #expect(RequestInfo(try record("request-ignored").extensions) == nil)
         #expect(RequestFingerprint(try record("fingerprint-ignored").extensions) == nil)
