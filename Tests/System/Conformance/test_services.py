@@ -110,7 +110,7 @@ class Services(unittest.TestCase):
 
         self.each(replay)
 
-    def test_a_lease_passes_on_only_when_its_holder_stops(self):
+    def test_a_lease_passes_on_with_a_higher_fence_when_its_holder_stops(self):
         def turns(library, name):
             first, second = self.open(library), self.open(library)
             first.call("lease", id="lease", name=name)

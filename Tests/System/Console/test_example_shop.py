@@ -137,10 +137,11 @@ class ExampleShop(ConsoleTest):
         records = self.records("market-2", f"baskets?prefix=holds/{name}/")
         return {record["key"].split("/", 2)[2]: record["value"] for record in records}
 
-    def rival(self, link):
+    def rival(self, link, private):
         """Return the name of a guest without a browser, and a function that sends its requests to market-2."""
         port, invitation = (self.ports["market-2"], {"Authorization": f"Bearer {link.split('#')[1]}"})
-        self.assertEqual(request(port, "GET", "/v1/records/baskets", None, invitation).status, 403)
+        for path in private:
+            self.assertEqual(request(port, "GET", f"/v1/records/{path}", None, invitation).status, 403)
         guest = request(port, "POST", "/v1/tokens/delegated", {}, invitation).json()
         bearer = {"Authorization": f"Bearer {guest['secret']}"}
         return (
@@ -156,9 +157,11 @@ class ExampleShop(ConsoleTest):
         self.reserve("jumper-green/L")
         self.see(f"Ready. Show {code}", "Here\t6\t14\t0\t0")
 
-        name, send = self.rival(link)
-        wanted, [hold] = (f"baskets/wanted/{name}", self.records("market-1", "baskets?prefix=holds/"))
-        for path in "baskets", f"baskets/{hold['key']}", "sales":
+        [hold] = self.records("market-1", "baskets?prefix=holds/")
+        private = ("baskets", f"baskets/{hold['key']}", "sales")
+        name, send = self.rival(link, private)
+        wanted = f"baskets/wanted/{name}"
+        for path in private:
             self.assertEqual(send("GET", path), 403)
         for path in (f"baskets/holds/{name}/jumper-green/L", f"{wanted}/jumper-green/L?ttl=2h"):
             self.assertEqual(send("PUT", path, {}), 403)
@@ -177,8 +180,9 @@ class ExampleShop(ConsoleTest):
         self.click("×")
         turn_to(kiosk)
         self.see("Here\t6\t14\t1\t0", within="#jumper-green")
-        self.assertEqual(send("PUT", f"{wanted}/jumper-green/L?ttl=3s", {}), 200)
+        self.assertEqual(send("PUT", f"{wanted}/jumper-green/L", {}), 200)
         self.see("Here\t6\t14\t0\t0", within="#jumper-green")
+        self.assertEqual(send("PUT", f"{wanted}/jumper-green/L?ttl=1s", {}), 200)
         self.see("Here\t6\t14\t1\t0", within="#jumper-green")
 
         turn_to(phone)

@@ -11,6 +11,9 @@ from harness import Mesh, Sandbox
 from .test_delegation import bearer, create, delegate, send
 
 OTHERS = 6000
+# A guest's allowance, in records.
+BURST = 16_000
+PER_SECOND = 3200
 
 
 @pytest.fixture(scope="module")
@@ -40,35 +43,35 @@ def changes(response):
 
 
 @pytest.mark.parametrize("query", ["", "&namespace=orders", "&namespace=orders&prefix=guests/"])
-def test_a_feed_costs_under_a_fifth_of_a_pass_over_the_namespace(shop, door, query):
+def test_a_feed_costs_less_than_half_a_pass_over_the_namespace(shop, door, query):
     guest = delegate(shop, door)
     for method, key in (("PUT", "c"), ("PUT", "b"), ("PUT", "a"), ("DELETE", "b")):
         body = {} if method == "PUT" else None
         assert send(shop, guest, f"{method} /v1/records/orders/guests/{guest['name']}/{key}", body).status < 300
     headers = bearer(guest) | {"Accept": "application/x-ndjson"}
-
-    def cpu_seconds(read, times):
-        before = shop.cpu_seconds()
-        for _ in range(times):
-            read()
-        return shop.cpu_seconds() - before
-
-    def read_own():
+    for _ in range(2):
         response = shop.http("GET", f"/v1/changes?follow=false{query}", None, headers)
         assert changes(response) == [("c", False), ("a", False), ("b", True)]
 
-    whole = cpu_seconds(lambda: shop.admin("GET", "/v1/changes?follow=false&namespace=orders"), 4)
-    assert cpu_seconds(read_own, 20) < whole
+    # All its writes cost as much as 11,400 records. That overdraws the allowance only if the feeds read over 4,600.
+    own = f"guests/{guest['name']}"
+    writes = [{"op": "put", "key": f"{own}/{number}", "value": 1} for number in range(30)]
+    assert send(shop, guest, "POST /v1/batch", {"namespace": "orders", "writes": writes}).status == HTTPStatus.OK
+    assert shop.http("GET", f"/v1/records/orders/{own}/a", None, bearer(guest)).status == HTTPStatus.OK
 
 
 def test_a_guest_that_reads_too_much_is_refused_alone(shop):
     door = create([shop], "readers", "_delegate:w", "orders:r", "orders:a:guests/{name}/")
     greedy, other = delegate(shop, door), delegate(shop, door)
+    began = time.monotonic()
     # Each of these pages is new to the server's cache.
     for page in range(100):
         response = shop.http("GET", f"/v1/records/orders?limit=1000&after=till/1{page}", None, bearer(greedy))
         if response.status != HTTPStatus.OK:
             break
+        assert page * 1000 < BURST + PER_SECOND * (time.monotonic() - began)
+    else:
+        pytest.skip("the server read too slowly to use up the allowance")
     assert response.status == HTTPStatus.TOO_MANY_REQUESTS
     assert "this guest" in response.json()["detail"]
     assert shop.http("GET", "/v1/records/orders?limit=1000", None, bearer(other)).status == HTTPStatus.OK

@@ -12,14 +12,15 @@ NOT_OWNER = (412, "precondition_failed")
 
 def test_a_hold_is_visible_to_all_and_ends_by_itself(server):
     server.namespace("holds", "register", "site", "site")
-    door = server.token("door", "_delegate:w", "holds:o+2s")
-    issued = [server.post("/v1/tokens/delegated", {}, door).json() for _ in range(2)]
-    ann, bob = ({"Authorization": f"Bearer {token['secret']}"} for token in issued)
+    door, brief = server.token("door", "_delegate:w", "holds:o+1h"), server.token("brief", "_delegate:w", "holds:o+2s")
+    issued = [server.post("/v1/tokens/delegated", {}, parent).json() for parent in (door, door, brief)]
+    ann, bob, cat = ({"Authorization": f"Bearer {token['secret']}"} for token in issued)
     assert server.put("holds/A1", "x", ann).status == 201
     assert server.get("holds/A1", bob).headers["Mesh-Writer"] == f"door/{issued[0]['name']}"
     assert problem(server.put("holds/A1", "y", bob)) == NOT_OWNER
-    eventually(lambda: server.get("holds/A1", bob).status == 404, "the expiry")
-    assert server.put("holds/A1", "y", bob).status == 200
+    assert server.put("holds/A2", "x", cat).status == 201
+    eventually(lambda: server.get("holds/A2", bob).status == 404, "the expiry")
+    assert server.put("holds/A2", "y", bob).status == 200
 
 
 def test_an_object_changes_hands_only_with_its_fields(server):

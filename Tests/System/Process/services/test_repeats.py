@@ -8,6 +8,11 @@ from harness import eventually
 
 from .test_leases import Consumer, leases
 
+# ProgressPace allows a burst of saves, and one more for each interval and for each batch of events.
+SAVE_BURST = 5
+SAVE_INTERVAL_SECONDS = 30
+EVENTS_PER_SAVE = 10
+
 
 def site_server(centre, merge):
     centre.namespace("orders", merge, "site")
@@ -69,6 +74,7 @@ def test_a_write_that_two_servers_applied_is_one_event(centre):
 
 def test_progress_is_stored_at_once_on_release_but_not_for_every_order(centre):
     a = site_server(centre, "log")
+    began = time.monotonic()
     consumer = start_consumer(a)
 
     def sequence():
@@ -76,10 +82,15 @@ def test_progress_is_stored_at_once_on_release_but_not_for_every_order(centre):
 
     eventually(lambda: leases(a)[0].get("backlog") == 0, "the first save")
     before = sequence()
-    for number in range(20):
+    orders = SAVE_BURST + 3
+    for number in range(orders):
         a.put(f"orders/{number}", {})
-        time.sleep(0.4)
-    assert sequence() - before <= 5
+        # The server considers a save once a second, so without the pace it would store each order.
+        time.sleep(1.25)
+    eventually(lambda: len(consumer.handled) > orders, "every order")
+    saves = sequence() - before
+    intervals = (time.monotonic() - began) // SAVE_INTERVAL_SECONDS
+    assert saves <= SAVE_BURST + intervals + len(consumer.handled) // EVENTS_PER_SAVE
     consumer.stop()
     successor = start_consumer(a)
     successor.stop()

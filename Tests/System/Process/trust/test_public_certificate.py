@@ -99,8 +99,11 @@ def test_a_later_server_gets_the_key_from_its_neighbour_and_reports_until_then(c
 
 def test_an_expired_certificate_is_reported(cinema):
     cinema.start("a")
-    lineage = cinema.public.issue(NAME, age_days=90 - 5 / 86400)
-    assert "no public certificate" not in cinema.command(*lineage.flags).stderr
+    # The centre refuses a certificate that expires on its way there, so a slow machine needs a longer one.
+    for seconds in (5, 15, 45):
+        lineage = cinema.public.issue(NAME, age_days=90 - seconds / 86400)
+        if cinema.command(*lineage.flags).returncode != ExitCode.ERROR:
+            break
     eventually(lambda: cinema.states() == (ExitCode.DEGRADED, {"a": "expired"}), "the expiry")
 
 
