@@ -54,6 +54,7 @@ extension SiteCommand {
             let client = try connection.client()
             let shutdown = SiteShutdown(site: site, client: client)
             let members: [PeerView] = try await shutdown.members()
+            if !members.isEmpty { await warnOfUnhandledEvents(client) }
             if members.contains(where: { $0.state != .away }) {
                 try await shutdown.run(members, folder: signer.folder, consent: consent)
                 return Console.report("\(site) is closed: its servers handed over to the centre")
@@ -87,6 +88,22 @@ extension SiteCommand {
             let names = all.map(\.name).joined(separator: ", ")
             Console.report(
                 all.isEmpty ? "\(site) is closed already" : "\(site) is closed: \(names) revoked")
+        }
+
+        private func warnOfUnhandledEvents(_ client: NodeClient) async {
+            do {
+                for lease in try await client.leases(site: site).leases
+                where lease.namespace != nil && (lease.backlog != 0 || !lease.failed.isEmpty) {
+                    let backlog: String = lease.backlog.map { "up to \($0)" } ?? "unknown"
+                    Console.line(
+                        "! the service \(lease.name) may leave events unhandled for good (backlog: \(backlog); failed: \(lease.failed.count)); see: meshctl lease list --site \(site)"
+                    )
+                }
+            } catch {
+                // A release without this route has no services.
+                if (error as? Problem)?.status == 404 { return }
+                Console.line("! it is unknown whether services have unhandled events: \(error)")
+            }
         }
 
         private func planRevocations(_ client: NodeClient) async throws -> [PlannedRevocation] {

@@ -48,7 +48,7 @@ struct LeaseCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List a site's leases, and their failed events.",
             discussion: """
-                STATE is unknown if the holder's server, or the whole site, is unreachable. Exits \
+                STATE is unknown if the holder's server is unreachable or cannot write. Exits \
                 with 2 if a lease is not held or has failed events.
 
                 Example:
@@ -64,6 +64,9 @@ struct LeaseCommand: AsyncParsableCommand {
             try await output.show {
                 let view: LeasesView = try await client.leases(site: site)
                 try output.list(view.leases, json: view, name: \.name) { printTable(view.leases) }
+                if site == nil, view.leases.isEmpty {
+                    Console.report("only this server's site is listed; at the centre, use --site")
+                }
                 let isWell: Bool = view.leases.allSatisfy {
                     $0.state == "held" && $0.failed.isEmpty
                 }
@@ -117,7 +120,8 @@ struct LeaseCommand: AsyncParsableCommand {
             commandName: "retire", abstract: "Forget a service that has stopped for good.",
             discussion: """
                 This deletes its progress. A consumer that starts under the same name later handles \
-                every event again, and is not told that they are repeats.
+                every event again, and is not told that they are repeats. Every server of the \
+                site must confirm that no instance runs, unless the site is closed.
 
                 Example:
                   meshctl lease retire kitchen --site shop1 --confirm=kitchen

@@ -66,6 +66,11 @@ package final class InquiryResponder: Sendable {
     func reply(to inquiry: Inquiry) async -> RemoteInquiries.Reply {
         let subject: String = inquiry.subject
         do {
+            if inquiry.topic == .status, subject.hasPrefix(SiteLeases.subjectPrefix) {
+                let name = String(subject.dropFirst(SiteLeases.subjectPrefix.count))
+                try fleet.sources.leases.requireStopped(name)
+                return (200, Array("{}\n".utf8))
+            }
             let body =
                 switch inquiry.topic {
                 case .status: try MeshJSON.encode(try await fleet.statusView())

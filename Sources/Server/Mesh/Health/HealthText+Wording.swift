@@ -29,7 +29,7 @@ extension HealthText {
         case .siteVacant: ("\(subject) was revoked, so its site has no server", "join a new server there; otherwise this notice ends after 30 days")
         case .notJoined: ("\(subject) has never joined\(span(", although it has been in the fleet file for "))", "start it with its ticket and check its WAN link, or remove it from the fleet file and run 'meshctl fleet apply'")
         case .stockStranded: ("\(subject) cannot sell some stock with a floor: its holder is unreachable, failing or catching up", "run: meshctl rights status \(siteOption)")
-        case .serviceVacant: ("the service\(text(.service, " ")) at \(subject) has no holder\(span("; the last one ended ", " ago"))", "start it, or if it has ended for good, run: meshctl lease retire\(text(.service, " ")) \(siteOption)")
+        case .serviceVacant: ("the service\(text(.service, " ")) at \(siteName) has no holder\(span("; the last one ended ", " ago"))", "start it, or if it has ended for good, run: meshctl lease retire\(text(.service, " ")) \(siteOption)")
         case .serviceBehind: ("the service\(text(.service, " ")) at \(subject) is behind by up to \(counted("event") ?? "some events")\(span("; the oldest has waited "))", "read the log of the service, and run: meshctl lease list \(siteOption)")
         case .serviceFailing: ("the service\(text(.service, " ")) at \(subject) keeps failing on \(counted("event") ?? "some events")", "correct the service, or drop the events; see: meshctl lease list \(siteOption)")
         case .incident: ("\(subject) has \(counted("open incident") ?? "an incident")\(text(.cause, ": "))", "run: meshctl incidents")

@@ -115,7 +115,8 @@ struct HealthText {
     /// A connector's subject is `SITE/PATH`.
     private var connectorPath: Substring { subject.drop { $0 != "/" }.dropFirst() }
 
-    var siteOption: String { "--site \(subject.prefix { $0 != "/" })" }
+    var siteName: String { String(subject.prefix { $0 != "/" }) }
+    var siteOption: String { "--site \(siteName)" }
 
     private var bridgeOptions: String {
         issue.text(.namespace) == ConnectorKeys.defaultNamespace

@@ -20,7 +20,9 @@ struct ReadinessCheck: Sendable {
     let clock: any NodeClock
 
     /// Why applications should use another server; nil if this one is ready.
-    func unreadyReason() async -> String? {
+    ///
+    /// - Parameter includingConnections: false to ignore faults that only keep new clients out.
+    func unreadyReason(includingConnections: Bool = true) async -> String? {
         if store.revoked.contains(store.fleetConfig.certificate) {
             let expulsion = Task(executorPreference: store.readers) {
                 RotationExpulsion.find(in: store)
@@ -29,7 +31,9 @@ struct ReadinessCheck: Sendable {
                 ?? "this server was revoked and accepts no writes"
         }
         if let suspension = store.suspension { return "\(suspension)" }
-        if disk.lacksDescriptors { return "the server has no file descriptors left" }
+        if includingConnections, disk.lacksDescriptors {
+            return "the server has no file descriptors left"
+        }
         if let corruption = storage.corruption {
             return "the database is corrupt: \(corruption.cause)"
         }
@@ -46,7 +50,7 @@ struct ReadinessCheck: Sendable {
         guard store.accessScopes.mayAcceptTokens(uptime: clock.uptime) else {
             return "the server is still catching up on tokens and revocations"
         }
-        if await health.hasExpiredCertificate() {
+        if includingConnections, await health.hasExpiredCertificate() {
             return "the TLS certificate has expired, so clients reject it"
         }
         return await isCatchingUp()

@@ -99,11 +99,23 @@ final class EventConsumer: Sendable {
         where try reader.records.isDropped(place.id, of: reader.name) {
             state.withLock { $0.queue.drop(place) }
         }
+        try noticeDeletedProgress()
         let progress: EventProgress = state.withLock { $0.queue.progress }
         var facts = ServiceFacts(name: reader.name)
         facts.backlog = try reader.backlog(after: progress.done)
         facts.failed = progress.failed.count
         return facts
+    }
+
+    /// Makes a save due if the store has lost progress, as when a retirement arrives late.
+    private func noticeDeletedProgress() throws {
+        guard let saved: EventProgress = state.withLock({ $0.saved }) else { return }
+        let stored: [String: UInt64] = try reader.storedProgress().done
+        guard saved.done.contains(where: { (stored[$0.key] ?? 0) < $0.value }) else { return }
+        state.withLock { state in
+            state.saved = nil
+            state.pace = ProgressPace()
+        }
     }
 
     /// Whether it is time to store the progress. A change of the failed events does not wait.

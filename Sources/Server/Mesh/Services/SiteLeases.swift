@@ -30,6 +30,8 @@ package final class SiteLeases: Sendable {
 
     /// The grant `_leases:w` is the right to hold leases. The namespace holds no records.
     static let namespace: String = "_leases"
+    /// A `status` inquiry about this prefix and a name calls `requireStopped`.
+    static let subjectPrefix: String = "_leases/"
     private static let namesMax: Int = 32
     private static let instanceBytesMax: Int = 64
     private static let tick: Duration = .milliseconds(250)
@@ -38,10 +40,10 @@ package final class SiteLeases: Sendable {
 
     let records: LeaseRecords
     let engine: EngineHandle
+    let clock: any NodeClock
     private let confirmer: Confirmer
     private let readiness: ReadinessCheck
     private let hub: ChangeHub
-    private let clock: any NodeClock
     private let state: Mutex<State> = Mutex(State())
     private let activity:
         (stream: AsyncStream<Void>, continuation: AsyncStream<Void>.Continuation) =
@@ -70,6 +72,20 @@ package final class SiteLeases: Sendable {
 
     func consumer(of name: String) -> EventConsumer? {
         state.withLock { $0.services[name]?.consumer }
+    }
+
+    /// Whether an instance holds the lease here. The stored record may be older.
+    func isHeld(_ name: String) -> Bool {
+        state.withLock { $0.services[name]?.election.isHeld(at: clock.now) ?? false }
+    }
+
+    func requireStopped(_ name: String) throws {
+        guard let service: Service = state.withLock({ $0.services[name] }) else { return }
+        if !service.election.isIdle || service.consumer != nil { throw Self.stillRunning(name) }
+    }
+
+    static func stillRunning(_ name: String) -> MeshError {
+        MeshError(.exists, "an instance of '\(name)' is still running; stop it first")
     }
 
     // MARK: Requests
@@ -144,7 +160,7 @@ package final class SiteLeases: Sendable {
         guard store.identity.certificate.ticket.shard == nil else {
             throw MeshError(.badSite, "a sharded centre has no leases; run the service at a site")
         }
-        if let reason = await readiness.unreadyReason() {
+        if let reason = await readiness.unreadyReason(includingConnections: false) {
             throw MeshError(.busy, "\(reason); use another server")
         }
         let stored: LeaseRecord? = try records.all()[name]?[own]

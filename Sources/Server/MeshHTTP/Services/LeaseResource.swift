@@ -102,7 +102,7 @@ extension LeaseResource {
             permission: .authenticated, placement: .site, parameters: [.site], responses: [.done],
             handler: .action { api, call in
                 try await api.leases.leases.directory.retire(
-                    call.name, site: call.site, as: call.access)
+                    call.name, site: call.site, asking: api.inquiries.remote, as: call.access)
             }),
     ]
 

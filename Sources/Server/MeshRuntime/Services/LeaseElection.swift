@@ -31,6 +31,12 @@ package struct LeaseRecord: Codable, Equatable, Sendable {
     package var backlog: UInt64?
 
     package init() {}
+
+    package var withoutHolder: LeaseRecord {
+        var record: LeaseRecord = self
+        record.holder = nil
+        return record
+    }
 }
 
 extension LeaseRecord: LamportRecord {
@@ -83,6 +89,8 @@ package struct LeaseElection: Sendable {
 
     /// The fence of the instance that holds the lease here, if any does.
     package var heldFence: UInt64? { holder == nil ? nil : record.fence }
+
+    package func isHeld(at now: Instant) -> Bool { holder != nil && now < promised }
 
     package func knows(_ id: String, at now: Instant) -> Bool {
         instances.contains { $0.id == id && now < $0.expiry }
