@@ -105,6 +105,47 @@ def test_a_standby_resumes_after_a_paused_server_and_the_centre_tidies_up(centre
     eventually(lambda: leases(a) == leases(b) == [], "the retirement at the site")
 
 
+def test_retiring_needs_every_server_of_the_site_and_closing_names_the_failed_events(centre, shop):
+    a, b = shop
+    consumer = Consumer(a)
+    a.put("orders/bad", {})
+    eventually(lambda: [e for lease in leases(centre, "--site=york") for e in lease["failed"]], "the failed event")
+    consumer.stop()
+    eventually(lambda: leases(centre, "--site=york")[0]["state"] == "vacant", "the release")
+    retire = ("lease", "retire", "kitchen", "--confirm=kitchen")
+    b.kill()
+    assert "nothing was retired" in a.attempt(*retire).stderr
+    assert "nothing was retired" in centre.attempt(*retire, "--site=york").stderr
+    assert leases(a)[0]["failed"]
+
+    b.start()
+    centre.wait_for_states("b", "alive")
+    closed = centre.ctl("site", "close", "york", "--keys=keys", "--confirm=york")
+    assert "kitchen may leave events unhandled" in closed.stdout
+    centre.ctl(*retire, "--site=york")
+    assert leases(centre, "--site=york") == []
+
+
+@pytest.mark.root
+def test_a_lease_on_a_full_disk_is_not_listed_as_held(centre, sandbox):
+    centre.namespace("orders", "log", "site")
+    disk = sandbox.path / "a"
+    disk.mkdir()
+    sandbox.run("/bin/mount", "-t", "tmpfs", "-o", "size=16m,mode=700", "none", disk)
+    try:
+        a = centre.add("a", "york")
+        consumer = Consumer(a)
+        eventually(lambda: [lease["state"] for lease in leases(centre, "--site=york")] == ["held"], "the lease")
+        centre.namespace("photos", "register", "site")
+        eventually(lambda: a.put("photos/0").status == 201, "the namespace")
+        assert any(a.put(f"photos/{number}", b"x" * 60_000).status == 507 for number in range(1, 400))
+        consumer.stop()
+        eventually(lambda: leases(a)[0]["state"] == "vacant", "the server's own view")
+        eventually(lambda: leases(centre, "--site=york")[0]["state"] != "held", "the centre's view")
+    finally:
+        sandbox.run("/bin/umount", "--lazy", disk)
+
+
 class TestLeaseRun:
     @staticmethod
     def start(server, name):
