@@ -2,6 +2,7 @@
 
 package import MeshAPI
 internal import MeshCore
+internal import MeshEngine
 internal import MeshMembership
 internal import MeshReplication
 internal import MeshRuntime
