@@ -104,7 +104,7 @@ def measure(bed: Bed, phones: int, sales: int) -> dict[str, float]:
         "loading_seconds": round(loading, 1),
         "phone_errors": log.read_text().count("error: "),
         "queries": later_runs - runs + repeated,
-        # The other responses went to the till, and to the first request for metrics.
+        # These include the lists of servers. The other responses went to the till, and to the request for metrics.
         "probes": later_responses - responses - repeated - sales - 1,
         "idle_p99_ms": idle,
         "crowded_p99_ms": crowded,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // The phones of crowdbench.py. Each is a client with a guest's token, and keeps Monday's seat map live.
 // It prints "ready" once all have the map, and "updated" once all have seen one of its seats sold.
-// It also prints "request" for each request that is not a probe, which the server's metrics cannot tell apart.
+// It also prints "request" for each request that may read records, which the server's metrics cannot tell apart.
 import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Site } from '../../Sources/Client/JavaScript/node/index.js';
@@ -15,7 +15,7 @@ const reached = { ready: new Set(), updated: new Set() };
 
 const { fetch } = globalThis;
 globalThis.fetch = (url, options) => {
-  if (!String(url).endsWith('/livez')) process.stdout.write('request\n');
+  if (!/\/(livez|v1\/servers)$/.test(url)) process.stdout.write('request\n');
   return fetch(url, options);
 };
 

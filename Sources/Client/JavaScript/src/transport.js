@@ -4,8 +4,8 @@ import { Refused } from './errors.js';
 import { childController, sleep } from './tasks.js';
 
 const throttledAttemptsMax = 10;
-/** An idle feed sends a heartbeat after this many milliseconds. */
-const heartbeatInterval = 15_000;
+/** A feed may be silent for two heartbeats of 15 s, because it skips the one after an event. */
+const feedSilenceMax = 30_000;
 
 /** Sends one request to one server, and gives up if that server stops responding. */
 export class Transport {
@@ -76,7 +76,7 @@ export class Transport {
     const reader = response.body?.getReader?.() ?? wholeBodyReader(response);
     const isStream = call.isStream && response.ok;
     const isEndless = /ndjson|event-stream/.test(response.headers.get('Content-Type') ?? '');
-    const pace = { delay: isStream ? heartbeatInterval : delay, isEndless };
+    const pace = { delay: isStream ? feedSilenceMax : delay, isEndless };
     const read = async () => (await watch(reader.read(), pace).catch(fail)).value;
     const bytes = isStream ? new Uint8Array() : await readAll(read).finally(close);
     const text = new TextDecoder().decode(bytes);

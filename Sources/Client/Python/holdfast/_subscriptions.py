@@ -17,7 +17,8 @@ from ._request import Request, query_string
 from ._results import Checkpoint, Page, Record, read_record
 from ._session import BODY_BYTES_MAX, DISCOVERY_SECONDS, Session, log
 
-_KEEP_ALIVE_SECONDS = 15.0
+# A feed may be silent for two heartbeats of 15 s, because it skips the one after an event.
+_SILENCE_SECONDS_MAX = 30.0
 
 
 def changes(
@@ -70,7 +71,7 @@ def _follow(session: Session, request: Callable[[], Request], receive: Callable[
     while True:
         try:
             yield from session.discover()
-            yield from session.send(replace(request(), delay=_KEEP_ALIVE_SECONDS), streams=True)
+            yield from session.send(replace(request(), delay=_SILENCE_SECONDS_MAX), streams=True)
             discovered_at = time.monotonic()
             rest = b""
             while part := (yield Read()):
