@@ -133,7 +133,7 @@ def test_a_lease_on_a_full_disk_is_not_listed_as_held(centre, sandbox):
     disk.mkdir()
     sandbox.run("/bin/mount", "-t", "tmpfs", "-o", "size=16m,mode=700", "none", disk)
     try:
-        a = centre.add("a", "york")
+        a = centre.add("a", "york", "--store-volatile")
         consumer = Consumer(a)
         eventually(lambda: [lease["state"] for lease in leases(centre, "--site=york")] == ["held"], "the lease")
         centre.namespace("photos", "register", "site")
