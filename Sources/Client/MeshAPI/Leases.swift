@@ -144,6 +144,8 @@ package struct LeasesView: Codable, Sendable {
     package struct Lease: Codable, Sendable {
         /// The lease's name.
         package var name: String
+        /// The site whose service it is.
+        package var site: String
         /// `held`, `vacant`, or `unknown` if the responding server has no recent news.
         package var state: String
         /// The holder's server as `SITE/NAME`, or the last known one if the state is `unknown`.
@@ -157,8 +159,9 @@ package struct LeasesView: Codable, Sendable {
         /// The events that are set aside.
         package var failed: [FailedEvent] = []
 
-        package init(name: String, state: String, holder: String?, fence: UInt64) {
+        package init(name: String, site: String, state: String, holder: String?, fence: UInt64) {
             self.name = name
+            self.site = site
             self.state = state
             self.holder = holder
             self.fence = fence

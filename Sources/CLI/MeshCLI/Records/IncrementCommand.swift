@@ -25,7 +25,6 @@ struct IncrementCommand: AsyncParsableCommand {
             Examples:
               meshctl increment stock soup 20
               meshctl increment stock soup -1 --floor --idempotency-key sale-1042
-              meshctl increment stock soup 0 --site shop1 --holder central --rights 5
             """)
 
     @OptionGroup var target: WriteTarget

@@ -56,15 +56,18 @@ struct LeaseCommand: AsyncParsableCommand {
                 """)
 
         @OptionGroup var output: Output
-        @Option(oneSite: "At the centre, the site.") var site: String?
+        @Option(sitesOr: "the server's own site") var site: SiteSelection
         @OptionGroup var connection: Connection
 
         func run() async throws {
             let client: NodeClient = try connection.client()
             try await output.show {
-                let view: LeasesView = try await client.leases(site: site)
-                try output.list(view.leases, json: view, name: \.name) { printTable(view.leases) }
-                if site == nil, view.leases.isEmpty {
+                var view = LeasesView(leases: [])
+                for name in try await sites(client) {
+                    view.leases += try await client.leases(site: name).leases
+                }
+                try output.list(view.leases, json: view, name: label) { printTable(view.leases) }
+                if site.text == nil, view.leases.isEmpty {
                     Console.report("only this server's site is listed; at the centre, use --site")
                 }
                 let isWell: Bool = view.leases.allSatisfy {
@@ -74,12 +77,23 @@ struct LeaseCommand: AsyncParsableCommand {
             }
         }
 
+        private func sites(_ client: NodeClient) async throws -> [String?] {
+            guard site.isAll, try await client.status().role == "central" else {
+                return [site.name]
+            }
+            return try await client.sites().sites.map(\.site).sorted()
+        }
+
+        private func label(_ lease: LeasesView.Lease) -> String {
+            site.isAll ? "\(lease.site)/\(lease.name)" : lease.name
+        }
+
         private func printTable(_ leases: [LeasesView.Lease]) {
             let rows: [[String]] = leases.map { lease -> [String] in
                 let backlog: String = lease.backlog.map { String($0) } ?? "-"
                 let holder: String = lease.holder ?? "-"
                 return [
-                    lease.name, lease.state, holder, "\(lease.fence)", backlog,
+                    label(lease), lease.state, holder, "\(lease.fence)", backlog,
                     "\(lease.failed.count)",
                 ]
             }
@@ -90,7 +104,7 @@ struct LeaseCommand: AsyncParsableCommand {
                 for event in lease.failed {
                     let key: String = event.key.map { " (\($0))" } ?? ""
                     let error: String = event.error.map { ": \($0)" } ?? ""
-                    Console.report("\(lease.name) fails on the event \(event.id)\(key)\(error)")
+                    Console.report("\(label(lease)) fails on the event \(event.id)\(key)\(error)")
                 }
             }
         }

@@ -48,7 +48,7 @@ struct SiteCommand: AsyncParsableCommand {
             duration: .days, in: 1...7300,
             help: "The validity period in days. Apple's limit caps it at 823.")
         var days: Int = 820
-        @Option(help: "Instead, replace the certificate from this server's ticket, for 820 days.")
+        @Option(help: "Instead, replace the certificate from this server's ticket.")
         var server: String?
         @Option(help: "The directory to write SITE.crt and SITE.key to.") var out = "."
         @OptionGroup var connection: Connection

@@ -30,7 +30,8 @@ package struct LeaseDirectory: Sendable {
         where isOperator || access.mayRead(SiteLeases.namespace, Array(name.utf8)) {
             var current: [NodeID: LeaseRecord] = stored
             if !leases.isHeld(name) { current[own] = stored[own]?.withoutHolder }
-            var view: LeasesView.Lease = Self.view(of: name, current, reachable: reachable)
+            var view: LeasesView.Lease = Self.view(
+                of: name, at: records.site, current, reachable: reachable)
             if let source = stored.values.compactMap(\.source).first {
                 view.namespace = source.namespace
                 view.failed = try failed(of: name, source, in: records, as: access)
@@ -75,14 +76,15 @@ package struct LeaseDirectory: Sendable {
     }
 
     private static func view(
-        of name: String, _ stored: [NodeID: LeaseRecord], reachable: Set<NodeID>
+        of name: String, at site: String, _ stored: [NodeID: LeaseRecord], reachable: Set<NodeID>
     ) -> LeasesView.Lease {
         let holders: [LeaseRecord] = reachable.compactMap { stored[$0] }.filter { $0.holder != nil }
         let holder: LeaseRecord? = holders.max { $0.fence < $1.fence }
         let latest: LeaseRecord? = holder ?? stored.values.max(by: { $0.fence < $1.fence })
         let isUnknown: Bool = reachable.isEmpty || latest?.holder != nil
         var view = LeasesView.Lease(
-            name: name, state: holder != nil ? "held" : isUnknown ? "unknown" : "vacant",
+            name: name, site: site,
+            state: holder != nil ? "held" : isUnknown ? "unknown" : "vacant",
             holder: latest?.holder, fence: latest?.fence ?? 0)
         view.backlog = holder?.backlog
         return view

@@ -110,6 +110,7 @@ def test_retiring_needs_every_server_of_the_site_and_closing_names_the_failed_ev
     consumer = Consumer(a)
     a.put("orders/bad", {})
     eventually(lambda: [e for lease in leases(centre, "--site=york") for e in lease["failed"]], "the failed event")
+    assert centre.attempt("lease", "list", "--site=*", "-o", "name").stdout == "york/kitchen\n"
     consumer.stop()
     eventually(lambda: leases(centre, "--site=york")[0]["state"] == "vacant", "the release")
     retire = ("lease", "retire", "kitchen", "--confirm=kitchen")
