@@ -130,7 +130,7 @@ extension ReleaseResource {
         Route(
             .GET, "/v1/content/releases/\(.channel)/\(releaseNumber)",
             summary: "Get a release.",
-            permission: .readsContent, placement: .local,
+            permission: .readsContent, placement: .selectedShard,
             responses: [.binary],
             handler: .task { try await $0.releases.release($1) }),
         Route(
