@@ -12,11 +12,13 @@ internal import Synchronization
 ///
 /// An increment normally divides the new rights among the site's servers. A server that was down or
 /// not yet enrolled gets nothing, and older versions did not divide rights at all. So when a server
-/// appears, this class scans the counters of its site in the background, a page at a time.
+/// appears, this class scans the counters of its site in the background, a page at a time. It
+/// saves its `RebalanceProgress`, so that a later scan does not read idle counters again.
 final class RightsRebalancer: Sendable {
     private struct Scan {
         let scope: Scope
-        var after: RecordKey?
+        /// Nil before the first page.
+        var progress: RebalanceProgress?
     }
 
     private struct State {
@@ -127,27 +129,77 @@ final class RightsRebalancer: Sendable {
         let spread: RightsSpread = directory.spread(in: scan.scope, under: policy)
         guard spread.receiverCount > 0 else { return advance(to: nil, now: now) }
         let succession: RightsSuccession = directory.succession(in: scan.scope)
-        let page: [KeyState] = try store.states(scan.scope, after: scan.after, limit: Self.pageSize)
+        var progress: RebalanceProgress = scan.progress ?? savedProgress(of: scan.scope)
+        progress.prepare(for: spread, succession: succession)
+        let (page, isLast) = try store.read {
+            try Self.nextPage(of: scan.scope, after: &progress.cursors, in: $0)
+        }
         let uneven: [KeyState] = page.filter { counter in
             let rights = CounterRights(counter.cells, succession: succession)
             let ownRights: Int64 = rights.of(store.identity.certificate.node)
             return !spread.rebalancing(ownRights, of: rights, key: counter.key).isEmpty
         }
-        let resumeAfter: RecordKey? = page.count < Self.pageSize ? nil : page.last?.key
-        if uneven.isEmpty { return advance(to: resumeAfter, now: now) }
-        writer.rebalanceRights(uneven.map { KeyName(scope: scan.scope, key: $0.key) }) { [self] in
+        if uneven.isEmpty {
+            if isLast, !progress.isPartial { save(progress, of: scan.scope) }
+            return advance(to: isLast ? nil : progress, now: now)
+        }
+        let names: [KeyName] = uneven.map { KeyName(scope: scan.scope, key: $0.key) }
+        writer.rebalanceRights(names) { [self, progress] in
             switch $0 {
-            case .success: advance(to: resumeAfter, now: now)
+            case .success: advance(to: progress, now: now)
             case .failure(let error): fail(error, now: now)
             }
         }
     }
 
-    /// - Parameter key: nil ends the current scan.
-    private func advance(to key: RecordKey?, now: Instant) {
+    /// Reads the counters that have a live record beyond the cursors, and advances those.
+    private static func nextPage(
+        of scope: Scope, after cursors: inout [WriterGeneration: UInt64],
+        in snapshot: any RecordSnapshot
+    ) throws -> (counters: [KeyState], isLast: Bool) {
+        var keys: [RecordKey] = []
+        var room: Int = pageSize
+        // Only the stored logs keep a cursor, so that the progress does not grow with reboots.
+        var advanced: [WriterGeneration: UInt64] = [:]
+        for (log, head) in try snapshot.heads(in: scope, limit: .max) {
+            var cursor: UInt64 = cursors[log.author.generation] ?? 0
+            if room > 0, cursor < head.frontier {
+                let rows = try snapshot.liveRecords(of: log, after: cursor, limit: room)
+                for row in rows where !keys.contains(row.version.record.key) {
+                    keys.append(row.version.record.key)
+                }
+                cursor = rows.count < room ? head.frontier : rows[room - 1].version.dot.sequence
+                room -= max(1, rows.count)
+            }
+            advanced[log.author.generation] = cursor
+        }
+        cursors = advanced
+        let counters: [KeyState] = try keys.map {
+            KeyState($0, positioned: try snapshot.versions(of: KeyName(scope: scope, key: $0)))
+        }
+        return (counters: counters, isLast: room > 0)
+    }
+
+    private func savedProgress(of scope: Scope) -> RebalanceProgress {
+        let rows: [LocalStateRow]? = store.attempt("read how far counter rights are spread") {
+            try store.localState.all(.spread, named: [Array(scope.description.utf8)])
+        }
+        // An absent or unreadable row only makes the scan start at the beginning.
+        return (try? RebalanceProgress(decoding: rows?.first?.value ?? [])) ?? RebalanceProgress()
+    }
+
+    private func save(_ progress: RebalanceProgress, of scope: Scope) {
+        let name: [UInt8] = Array(scope.description.utf8)
+        store.attempt("save how far counter rights are spread") {
+            try store.localState.put(.spread, name, value: progress.encoded)
+        }
+    }
+
+    /// - Parameter progress: nil ends the current scan.
+    private func advance(to progress: RebalanceProgress?, now: Instant) {
         state.withLock { state in
-            if let scan = state.scanStack.popLast(), let key {
-                state.scanStack.append(Scan(scope: scan.scope, after: key))
+            if let scan = state.scanStack.popLast(), let progress {
+                state.scanStack.append(Scan(scope: scan.scope, progress: progress))
             }
             state.nextPageAt = now
         }

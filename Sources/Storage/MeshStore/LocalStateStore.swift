@@ -32,6 +32,8 @@ package enum LocalStateKind: String, CaseIterable, Sendable {
     case copy
     /// What another site held when it wrote the bundle that was last imported here.
     case bundle
+    /// How far the rights of a scope's counters are spread over its site.
+    case spread
 }
 
 package typealias LocalStateRow = (name: [UInt8], value: [UInt8])

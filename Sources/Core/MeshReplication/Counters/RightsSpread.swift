@@ -26,6 +26,10 @@ package struct RightsSpread: Sendable {
     /// An upper bound of the transfers that one addition makes.
     package var receiverCount: Int { min(Self.serversMax, servers.count { $0 != ownID }) }
 
+    /// The servers that decide whether this one holds too much. It is empty outside the site, where
+    /// a server gives away all its rights to whichever servers there are.
+    var sharers: Set<UInt64> { servers.contains(ownID) ? Set(servers) : [] }
+
     package func isOutsideSite(_ node: NodeID) -> Bool {
         !servers.isEmpty && !servers.contains(CounterCell.Transfer.shortID(of: node))
     }
