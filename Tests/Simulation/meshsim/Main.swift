@@ -45,6 +45,7 @@ struct MeshSim: ParsableCommand {
     @Option(help: "Fail if more than this percentage of the bounded increments is exempt.")
     var exemptMax: Int = 10
     @OptionGroup var years: YearsRuns
+    @OptionGroup var ageing: AgeingRuns
 
     private struct Job: Sendable {
         let scenario: Scenario
@@ -67,6 +68,11 @@ struct MeshSim: ParsableCommand {
         if content {
             try RolloutRuns.run(firstSeed: seed, count: seeds, verbose: verbose)
             return try TransferRuns.run(firstSeed: seed, count: seeds, verbose: verbose)
+        }
+        if let cinemas = ageing.cinemas {
+            return try ageing.run(cinemas: cinemas, years: years.years, seed: seed) { files in
+                if let keep { Self.save(files, in: keep) }
+            }
         }
         if years.isRequested {
             return try years.run(

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshContent
 internal import MeshCore
 internal import MeshCrypto
 internal import MeshReplication
@@ -78,6 +79,15 @@ final class SimulatedTrust {
             mesh: root.meshID)
         signed.insert(Allowlist.entry(of: document.body, for: .definition))
         return document
+    }
+
+    /// The enrolment key also serves as the publisher's.
+    func sign(_ release: Release) -> SignedRelease {
+        let delegation = PublisherDelegation(
+            channel: release.channel, epoch: release.number.epoch, threshold: 1,
+            keys: [enrolKey.publicKey.id], root: root, signers: Array(roots.prefix(2)))
+        return SignedRelease(
+            release, delegation: delegation, mesh: root.meshID, signers: [enrolKey])
     }
 
     func fleetChange(_ setting: FleetChange.Setting, created: UInt64) -> FleetChange {

@@ -55,6 +55,8 @@ final class SimulatedNetwork {
     var deliver: (Input, SimulatedNode) -> Void = { _, _ in }
     /// Passes on a later root document that a machine has received in a handshake.
     var deliverRoot: (RootDocument, SimulatedNode) -> Void = { _, _ in }
+    /// Is told the size of each datagram and segment that is sent.
+    var meter: ((_ from: SimulatedNode, _ to: SimulatedNode, _ byteCount: Int) -> Void)?
 
     private let scheduler: Scheduler
     private let log: RunLog
@@ -153,6 +155,7 @@ final class SimulatedNetwork {
         receive: @escaping ([UInt8]) -> Void
     ) {
         guard carries(from: from, to: to), !scheduler.flip(conditions.loss) else { return }
+        meter?(from, to, datagram.count)
         var bytes = datagram
         if scheduler.flip(conditions.truncation) {
             bytes.removeLast(scheduler.draw(in: 0...bytes.count))
@@ -344,6 +347,7 @@ final class SimulatedNetwork {
             }
         }
         guard let remote = end.remote else { return }
+        if case .bytes(let bytes) = segment { meter?(end.node, remote.node, bytes.count) }
         var segment = segment
         if case .bytes(var bytes) = segment, !bytes.isEmpty, scheduler.flip(conditions.corruption) {
             let offset: Int = scheduler.draw(below: bytes.count)

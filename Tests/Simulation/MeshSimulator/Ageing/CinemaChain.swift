@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshCore
+internal import MeshEngine
+internal import MeshMembership
+internal import MeshReplication
+internal import MeshRules
+internal import MeshRuntime
+internal import MeshSQLite
+internal import MeshStore
+
+/// A centre and its cinemas, with two servers each, which live through one day after another.
+final class CinemaChain {
+    /// The rate that the option `seats` scales down.
+    private static let fullSeats: Int = 10_000
+    /// Shows open this far ahead, so that a cinema has seats to sell while it is offline.
+    private static let daysAhead: Int = 35
+    private static let offlineDays: Range<Int> = 100..<130
+
+    let shops: ShopChain
+    let cinemas: [[SimulatedNode]]
+    let usage: any UsageMeter
+    private let reboots: Int
+    private let workload: CinemaWorkload
+    private var workers = RetentionWorkers()
+    private var showCount: Int = 0
+    private var week: Int = 0
+
+    var cluster: Cluster { shops.cluster }
+    private var tills: [SimulatedNode] { cinemas.flatMap { $0 } }
+
+    init(_ options: AgeingBenchmark.Options, seed: UInt64, usage: any UsageMeter) {
+        // With fewer reboots, shorter lineages still end within the retention period.
+        let lineageLength: Int = max(2, RuleLimits.lineageLengthMax * options.reboots / 365)
+        let shops = ShopChain(seed: seed, lineageLengthMax: lineageLength)
+        let cluster: Cluster = shops.cluster
+        cinemas = (1...options.cinemas).map { (number: Int) -> [SimulatedNode] in
+            ["a", "b"].map { (letter: String) -> SimulatedNode in
+                let name = "cinema\(number)-\(letter)"
+                let identity = cluster.trust.identity(
+                    name, site: "cinema\(number)", isCentral: false, seeds: ["h0:7374"])
+                return cluster.fleet.add(name, identity, wall: Int64(shops.trueTime))
+            }
+        }
+        for node in cluster.fleet.nodes {
+            node.lineageLengthMax = lineageLength
+            // The quotas for superseded records must fill as soon as they would at the full rate.
+            node.limits.undoDivisor = max(1, Self.fullSeats / options.seats)
+        }
+        self.shops = shops
+        self.usage = usage
+        reboots = options.reboots
+        workload = CinemaWorkload(trust: cluster.trust, seatCount: options.seats)
+    }
+
+    /// The second central server joins too, but later runs only when its fill is measured.
+    func setUp() throws {
+        for node in [shops.centre, shops.secondCentre] + tills { cluster.servers.start(node) }
+        try shops.write(try workload.namespaces(at: shops.trueTime), at: shops.centre)
+        try converge()
+        try run(for: .seconds(10))
+        try shops.switchOff(shops.secondCentre)
+    }
+
+    /// Reboots the cinemas' servers on each simulated day, and the centre twelve times.
+    func live(year: Int) throws {
+        for index in 0..<reboots {
+            let dayOfYear: Int = (index + 1) * 365 / reboots
+            let day: Int = (year - 1) * 365 + dayOfYear
+            let isMonthOver: Bool = (reboots - index) % max(1, reboots / 12) == 0
+            let stopped: [SimulatedNode] = (isMonthOver ? [shops.centre] : []) + tills
+            do {
+                for node in stopped { try shops.switchOff(node) }
+                shops.beginDay(day, wereSuspended: false)
+                cluster.network.conditions.partitionedSites =
+                    Self.offlineDays.contains(dayOfYear) ? [cinemas[0][0].site] : []
+                cluster.network.deliverHeldSegments()
+                for node in stopped { cluster.servers.start(node) }
+                try work(on: day)
+            } catch { throw RunFailure(reason: "day \(day): \(error)") }
+        }
+    }
+
+    private func work(on day: Int) throws {
+        showCount += 1
+        let showsAhead: Int = (Self.daysAhead * reboots + 364) / 365
+        let today: Int = showCount - showsAhead
+        var requests: [WriteRequest] = [try workload.prices(on: day)]
+        while week < day / 7 {
+            week += 1
+            requests.append(try workload.release(week, at: shops.trueTime))
+        }
+        for cinema in cinemas {
+            let old: Int? = today > 1 ? today - 1 : nil
+            requests.append(try workload.open(showCount, removing: old, at: cinema[0].site))
+        }
+        for request in requests { try shops.write(request, at: shops.centre) }
+        try converge()
+        if today > 0 { try sell(today) }
+        try expireHolds()
+        try converge()
+        for node in shops.running { try purge(at: node) }
+        try shops.centre.server?.storage.maintain(isIdle: true)
+        try converge()
+    }
+
+    private func sell(_ show: Int) throws {
+        var pending: Int = 0
+        for cinema in cinemas {
+            for (server, node) in cinema.enumerated() {
+                for request in try workload.custom(for: show, server: server, at: node.site) {
+                    pending += 1
+                    cluster.servers.write(request, at: node) { [log = cluster.log] response in
+                        pending -= 1
+                        if case .failure(let error) = response {
+                            log.fail("\(node.name) refuses a write on show \(show): \(error)")
+                        }
+                    }
+                }
+            }
+        }
+        try wait(for: "the sales") { pending == 0 }
+    }
+
+    /// Starts the holds' timers, and deletes the holds once their time has passed.
+    private func expireHolds() throws {
+        let scheduler: Scheduler = cluster.scheduler
+        let nodes: [SimulatedNode] = tills
+        var expirers: [Expirer] = try nodes.map { (node: SimulatedNode) throws -> Expirer in
+            Expirer(try shops.store(of: node).writer) { [clock = scheduler.clock] in clock.now }
+        }
+        for pause in [Duration.zero, Duration.milliseconds(1200)] {
+            try run(for: pause)
+            for (index, node) in nodes.enumerated() {
+                guard let store = node.store, let engine = node.engine else { continue }
+                let turns = ExpiryTurns(
+                    of: store.reader, members: engine.membership.byNode,
+                    syncStates: engine.syncStates, uptime: .seconds(3600), now: scheduler.now)
+                while try expirers[index].step(turns, write: { Self.write($0, to: store) }) {}
+                try expirers[index].saveProgress(isStopping: true)
+                cluster.servers.settle(store, at: node)
+            }
+        }
+    }
+
+    private static func write(_ tombstone: WriteRequest, to store: Store) -> StoreError? {
+        let response: Servers.Response? = waitForStore { store.writer.write(tombstone, done: $0) }
+        store.writer.waitUntilIdle()
+        if case .failure(let error)? = response { return error }
+        return nil
+    }
+
+    /// Runs the retention that is due.
+    func purge(at node: SimulatedNode) throws {
+        try workers.run(at: node, of: cluster.servers, now: cluster.scheduler.now) {}
+    }
+
+    /// Ends a process without touching its disk, and releases all that refers to it.
+    func kill(_ node: SimulatedNode) {
+        cluster.servers.kill(node)
+        workers = RetentionWorkers()
+    }
+
+    // MARK: Time
+
+    func run(for duration: Duration) throws {
+        cluster.log.resetSteps()
+        try shops.run(for: duration)
+    }
+
+    /// Runs until every cinema can sell, and the connected servers have the same records.
+    ///
+    /// - Returns: The microseconds of CPU that all servers took meanwhile.
+    @discardableResult
+    func converge() throws -> Int {
+        try wait(for: "equal digests") { try cinemas.allSatisfy(canSell) && shops.digestsAgree() }
+    }
+
+    private func canSell(_ cinema: [SimulatedNode]) -> Bool {
+        cinema.allSatisfy { (node: SimulatedNode) -> Bool in
+            guard let rights = node.store?.reader.rights.directory else { return false }
+            return !rights.areRightsSuspended && !rights.mayLackDecrements
+                && rights.members.contains { $0.node != node.id && $0.state == .alive }
+        }
+    }
+
+    @discardableResult
+    private func wait(for goal: String, until isReached: () throws -> Bool) throws -> Int {
+        var elapsed: Duration = .zero
+        var cpu: Int = 0
+        while try !isReached() {
+            guard elapsed < .seconds(900) else {
+                let difference: String = try Digests.difference(among: shops.connected) ?? ""
+                throw RunFailure(reason: "waited in vain for \(goal): \(difference.prefix(1500))")
+            }
+            let step: Duration = max(.milliseconds(200), elapsed / 4)
+            let before: Int = usage.cpuMicroseconds
+            try run(for: step)
+            cpu += usage.cpuMicroseconds - before
+            elapsed += step
+        }
+        return cpu
+    }
+}

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: Apache-2.0
+
+internal import MeshContent
+internal import MeshCore
+internal import MeshReplication
+internal import MeshRules
+internal import MeshTrust
+
+/// The namespaces and requests of the manual's page "A cinema".
+struct CinemaWorkload {
+    static let retentionDays: UInt32 = 400
+
+    private static let policies: [(name: String, policy: NamespacePolicy)] = [
+        ("menu", NamespacePolicy(audience: .all, writers: .central, merge: .register)),
+        ("shows", NamespacePolicy(audience: .site, writers: .central, merge: .register)),
+        ("seats", NamespacePolicy(audience: .site, writers: .any, merge: .counter)),
+        ("holds", NamespacePolicy(audience: .site, writers: .site, merge: .register)),
+        ("requests", NamespacePolicy(audience: .site, writers: .site, merge: .log)),
+        ("sales", NamespacePolicy(audience: .site, writers: .any, merge: .log)),
+    ]
+
+    let trust: SimulatedTrust
+    let seatCount: Int
+
+    func namespaces(at now: UInt64) throws -> WriteRequest {
+        let period = RetentionPeriod(seconds: Self.retentionDays * 86_400)
+        let retention: Retention = period.map(Retention.period) ?? .forever
+        var writes: [Write] = []
+        for (name, policy) in Self.policies {
+            let document = trust.policy(policy, of: name, retention: retention, created: now)
+            writes.append(Write(.put, try NamespacePolicy.key(of: name), body: document.encoded))
+        }
+        return WriteRequest(scope: NamespacePolicy.scope, writes: writes)
+    }
+
+    func prices(on day: Int) throws -> WriteRequest {
+        let writes: [Write] = try (0..<5).map { try put("dish\($0)", #"{"cents":\#(day)}"#) }
+        return WriteRequest(scope: Scope(namespace: "menu", audience: .all), writes: writes)
+    }
+
+    /// The release's record. No server fetches its files.
+    func release(_ week: Int, at now: UInt64) throws -> WriteRequest {
+        let release = Release(
+            channel: "kiosk", number: ReleaseNumber(epoch: 1, version: UInt64(2 * week)),
+            audience: .all, manifest: .zero, manifestBytes: 1, totalBytes: 1, files: 1,
+            created: now)
+        let key: RecordKey = try SignedRelease.key(release.channel, release.number)
+        return WriteRequest(
+            scope: SignedRelease.scope(for: .all),
+            writes: [Write(.put, key, body: trust.sign(release).encoded)])
+    }
+
+    /// Opens a show. If `removing` names an old one, it is deleted from the programme.
+    func open(_ show: Int, removing old: Int?, at site: String) throws -> WriteRequest {
+        var shows: [Write] = [try put("\(show)", #"{"film":"Metropolis","cents":1200}"#)]
+        if let old { shows.append(Write(.delete, try RecordKey("\(old)"), body: [])) }
+        let seats: [Write] = try (0..<seatCount).map {
+            Write(.increment(1), try RecordKey("\(show)/\($0)"))
+        }
+        return WriteRequest(part("shows", shows, at: site), [part("seats", seats, at: site)])
+    }
+
+    /// What one of a cinema's two servers takes in a day. Together they sell half of the seats.
+    func custom(for show: Int, server: Int, at site: String) throws -> [WriteRequest] {
+        let keys: [String] = stride(from: server, to: seatCount, by: 4).map { "\(show)/\($0)" }
+        let holds: [Write] = try keys.map { (key: String) throws -> Write in
+            var hold: Write = try put(key, "{}")
+            hold.ttlSeconds = 1
+            return hold
+        }
+        let seats: [Write] = try keys.map {
+            Write(.increment(-1, hasFloor: true), try RecordKey($0))
+        }
+        let tickets: [Write] = try keys.map { try put($0, #"{"kind":"ticket","cents":1200}"#) }
+        let order: Write = try put("guest\(show)/\(server)", #"{"item":"popcorn"}"#)
+        return [
+            WriteRequest(part("holds", holds, at: site)),
+            WriteRequest(part("requests", [order], at: site)),
+            WriteRequest(part("seats", seats, at: site), [part("sales", tickets, at: site)]),
+        ]
+    }
+
+    private func put(_ key: String, _ json: String) throws -> Write {
+        Write(.put, try RecordKey(key), contentType: "application/json", body: Array(json.utf8))
+    }
+
+    private func part(_ namespace: String, _ writes: [Write], at site: String) -> WriteRequest.Part
+    {
+        WriteRequest.Part(scope: Scope(namespace: namespace, audience: .site(site)), writes: writes)
+    }
+}

@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import ArgumentParser
+import Foundation
+import MeshSimulator
+
+/// `meshsim --cinemas`: prints what the servers of a chain cost in year two and in the last year.
+struct AgeingRuns: ParsableArguments {
+    @Option(help: "Measure how this many cinemas and their centre age in --years (default 5).")
+    var cinemas: Int?
+    @Option(help: "With --cinemas: the seats that each opens on a simulated day.")
+    var seats: Int = AgeingBenchmark.Options().seats
+    @Option(help: "With --cinemas: the simulated days of a year, each with a reboot.")
+    var reboots: Int = AgeingBenchmark.Options().reboots
+
+    /// - Parameter keep: Takes the files of each measured server.
+    func run(cinemas: Int, years: Int?, seed: UInt64, keep: ([String: [UInt8]]) -> Void) throws {
+        var options = AgeingBenchmark.Options()
+        options.cinemas = cinemas
+        options.years = years ?? options.years
+        options.seats = seats
+        options.reboots = reboots
+        guard 1...1000 ~= cinemas, 2...100 ~= options.years, 4...1000 ~= seats, 1...365 ~= reboots
+        else {
+            throw ValidationError(
+                "give 1 to 1000 cinemas, 2 to 100 years, 4 to 1000 seats and 1 to 365 reboots")
+        }
+        var first: [String: AgeingBenchmark.Measurement] = [:]
+        try AgeingBenchmark.run(options, seed: seed, usage: ProcessUsage()) { measurement in
+            let name = "year\(measurement.year)-\(measurement.server)"
+            for (file, bytes) in measurement.files { keep(["\(name)-\(file)": bytes]) }
+            for cost in AgeingBenchmark.Cost.allCases {
+                let value: Int = measurement.costs[cost] ?? 0
+                var line = "\(name) \(cost.rawValue): \(value)"
+                if let earlier = first[measurement.server]?.costs[cost] {
+                    line += String(format: " (%.2f times year 2)", Double(value) / Double(earlier))
+                }
+                print(line)
+            }
+            fflush(nil)
+            if measurement.year == 2 { first[measurement.server] = measurement }
+        }
+    }
+}
