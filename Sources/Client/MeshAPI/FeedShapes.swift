@@ -107,9 +107,12 @@ public struct FeedPage: Codable, Sendable, SnakeCaseKeyed {
     /// By scope, how many log entries this page skips because they expired before they were read.
     /// The counts include keys outside the prefix. It is nil if there are none.
     public var expired: [String: UInt64]?
+    /// The scopes in which the consumer may have missed `expiry` or `erasure` events; nil if none.
+    public var missedRemovals: [String]?
 
     enum CodingKeys: String, CodingKey {
         case events, progress, missing, expired
+        case missedRemovals = "missed_removals"
         case caughtUp = "caught_up"
     }
 

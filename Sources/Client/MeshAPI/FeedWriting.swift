@@ -7,6 +7,9 @@ extension FeedPage {
             writer.member("caught_up", caughtUp)
             writer.array("events", events) { $1.write(to: &$0) }
             if let expired { writer.dictionary("expired", expired) { $0.number($1) } }
+            if let missedRemovals {
+                writer.array("missed_removals", missedRemovals) { $0.string($1) }
+            }
             if let missing { writer.array("missing", missing) { $1.write(to: &$0) } }
             writer.nested("progress") { progress.write(to: &$0) }
         }

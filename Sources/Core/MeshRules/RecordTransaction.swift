@@ -175,9 +175,10 @@ package struct RecordTransaction: Sendable {
         }
         // A clock jump may mean that the machine was restored from a snapshot. Change feed
         // positions derive from the clock, so positions can repeat only if the feed is ahead of the
-        // clock. Only in that case do we start a new feed epoch, which invalidates all cursors.
-        if input.hasClockJumped {
-            writer.author.ensureNewGeneration(keepingEpoch: !input.isFeedAhead, in: &work)
+        // clock. The epoch then ends as at a restart, which refuses the cursors of lost changes.
+        if input.hasClockJumped, writer.author.isInInitialGeneration {
+            writer.author.ensureNewGeneration(keepingEpoch: true, in: &work)
+            if input.isFeedAhead { writer.author.beginEpoch(keepingEarlier: true, in: &work) }
         }
     }
 

@@ -56,14 +56,14 @@ package enum StoreChange: Sendable {
     /// for delivery to the author. The store merges messages with different records of one commit.
     indirect case storeLosingCommit(Digest, of: NodeID, CommitsMessage?)
     case removeLosingCommit(Digest)
-    case removeFeedNotices(through: FeedPosition)
+    case removeFeedNotices(of: Scope?, through: FeedPosition)
     /// Stores a local value under a name. It is never replicated.
     case setMetadata(String, [UInt8])
     indirect case storeRevocation(Revocation)
     case storeIdempotencyEntry(String, IdempotencyEntry)
     case beginGeneration(WriterGeneration)
-    /// Begins a new feed epoch, which invalidates all earlier cursors.
-    case beginFeedEpoch([UInt8])
+    /// Ends the feed's epoch at its last position. Without the earlier epochs, no cursor is valid.
+    case beginFeedEpoch([UInt8], keepsEarlier: Bool)
 }
 
 /// The keys whose visible state a transaction changes.

@@ -96,7 +96,11 @@ package struct ErasureJob: Sendable {
             running = (goal, .forgetKeys(batch, feedEnd: feedEnd))
             return .updateIndex
         case .forgetKeys(let batch, let feedEnd):
-            try store.purging.exclusively { try writer.purges.removeFeedNotices(through: feedEnd) }
+            for (scope, _) in batch {
+                try store.purging.exclusively {
+                    try writer.purges.removeFeedNotices(of: scope, through: feedEnd)
+                }
+            }
             running = (goal, .markDone(batch))
             return .scrubFiles(batch)
         case .markDone(let batch):

@@ -17,17 +17,17 @@ struct FeedSlice {
         self.positions = positions
     }
 
-    /// Throws `IndexFile.Outdated` if the feed has forgotten removals that the index needs.
-    mutating func step(in store: any IndexSource, hasMissedPurge: (FeedPosition) -> Bool) throws
-        -> [StoredChange]
-    {
+    /// Throws `IndexFile.Outdated` if the feed has forgotten removals that an index needs.
+    mutating func step(in store: any IndexSource) throws -> [StoredChange] {
         let namespace: String = namespace
         let end: FeedPosition = store.lastPosition
         let start: FeedPosition = store.skipUnchanged(namespace, after: positions[namespace] ?? end)
         let page = try store.changes(after: start, limit: IndexQueue.recordsPerStep) {
             $0.namespace == namespace
         }
-        if hasMissedPurge(start) { throw IndexFile.Outdated() }
+        for (scope, horizon) in store.horizons(past: start) {
+            if horizon > positions[scope.namespace] ?? .end { throw IndexFile.Outdated() }
+        }
         let isEmpty: Bool = page.position == start
         isExhausted = isEmpty || !store.hasChanged(namespace, after: page.position)
         // The page may include changes after `end`, for which the store's caches may still be

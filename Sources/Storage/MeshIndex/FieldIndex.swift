@@ -22,9 +22,7 @@ package final class FieldIndex: Sendable {
     /// - Parameter path: nil keeps the index in memory.
     package init(of store: StoreReader, path: String?, observer: (any IndexObserver)? = nil) {
         self.store = store
-        follower = IndexFollower(of: store, path: path, observer: observer) {
-            store.purging.isBeforeHorizon($0)
-        }
+        follower = IndexFollower(of: store, path: path, observer: observer)
         updates = IndexUpdates(of: follower)
     }
 

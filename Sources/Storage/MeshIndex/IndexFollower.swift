@@ -39,8 +39,7 @@ package final class IndexFollower: Sendable {
     private struct State {
         var database: DatabasePool?
         var indexes: [String: NamespaceIndex] = [:]
-        /// The ID of the feed that the positions refer to. When the ID changes, the store may
-        /// contain records that the feed never reported, so the index is rebuilt.
+        /// The epoch of the feed that the positions refer to.
         var epoch: [UInt8] = []
         /// The position saved in the file, which every index has reached.
         var savedPosition: FeedPosition = .beginning
@@ -52,20 +51,13 @@ package final class IndexFollower: Sendable {
     let store: any IndexSource
     /// The database file. With encryption at rest it is nil, and the index is kept in memory.
     let path: String?
-    /// Whether the feed has forgotten removals after a position. The index would then keep removed
-    /// records, and must be rebuilt. On a standby, reading the feed throws instead.
-    private let hasMissedPurge: @Sendable (FeedPosition) -> Bool
     private let observer: (any IndexObserver)?
     let queue: IndexQueue = IndexQueue()
     private let state = Mutex(State())
     private let vacuum = Mutex(IndexVacuum())
 
     /// Nothing is opened before the first query or call of `maintain`.
-    init(
-        of store: any IndexSource, path: String?, observer: (any IndexObserver)? = nil,
-        hasMissedPurge: @escaping @Sendable (FeedPosition) -> Bool = { _ in false }
-    ) {
-        self.hasMissedPurge = hasMissedPurge
+    init(of store: any IndexSource, path: String?, observer: (any IndexObserver)? = nil) {
         self.observer = observer
         self.store = store
         self.path = path
@@ -106,7 +98,7 @@ package final class IndexFollower: Sendable {
     ///
     /// - Returns: The index's new position if changes remain, and otherwise nil.
     func applySlice(of namespace: String) throws -> FeedPosition? {
-        discardIfFeedRestarted()
+        try followEpoch()
         guard lags(namespace), let tables: IndexTables = tables(serving: namespace) else {
             return nil
         }
@@ -117,7 +109,7 @@ package final class IndexFollower: Sendable {
             try commit { db in
                 var writer = IndexWriter(tables, db)
                 try queue.slice {
-                    for change in try slice.step(in: store, hasMissedPurge: hasMissedPurge) {
+                    for change in try slice.step(in: store) {
                         hasWritten = true
                         try capture.record(change.key, in: change.scope, of: db) {
                             try writer.put(change.state, of: change.key, in: change.scope)
@@ -163,9 +155,13 @@ package final class IndexFollower: Sendable {
         }
     }
 
-    private func discardIfFeedRestarted() {
+    /// Moves on to the store's epoch. If that does not continue ours, the store may contain records
+    /// that the feed never reported, so the index is deleted.
+    private func followEpoch() throws {
         let epoch: [UInt8] = store.epoch
-        if state.withLock({ !$0.indexes.isEmpty && $0.epoch != epoch }) { deleteDatabase() }
+        guard let known = state.withLock({ $0.indexes.isEmpty ? nil : $0.epoch }) else { return }
+        guard try store.continues(known) else { return deleteDatabase() }
+        state.withLock { $0.epoch = epoch }
     }
 
     // MARK: Building
@@ -177,7 +173,7 @@ package final class IndexFollower: Sendable {
     }
 
     private func startBuild(_ spec: IndexSpec) throws {
-        discardIfFeedRestarted()
+        try followEpoch()
         let database: DatabasePool = try open()
         let namespace: String = spec.namespace
         let known: IndexTables? = tables(serving: namespace)
@@ -321,7 +317,8 @@ package final class IndexFollower: Sendable {
                 // After a failure, the first query tries again and reports the error.
                 _ = try? open()
             }
-            discardIfFeedRestarted()
+            // After a failure, the next call or query tries again.
+            try? followEpoch()
             guard let database = state.withLock({ $0.database }) else { return }
             let (saved, ticks) = state.withLock { state in
                 state.ticksSinceSave += 1
@@ -329,7 +326,7 @@ package final class IndexFollower: Sendable {
             }
             // Save now and then, or a restart would reread the skipped changes or have to rebuild.
             if let position: FeedPosition = skipUnchanged().values.min(), saved < position,
-                ticks >= Self.unsavedTicksMax || hasMissedPurge(saved)
+                ticks >= Self.unsavedTicksMax || !store.horizons(past: saved).isEmpty
             {
                 // After a failure the older position stays valid, and the next call tries again.
                 try? commit { _ in position }

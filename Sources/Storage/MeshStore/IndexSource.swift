@@ -29,6 +29,8 @@ package protocol IndexSource: Sendable {
 
     func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition?
 
+    func horizons(past position: FeedPosition) -> [Scope: FeedPosition]
+
     /// The scope of this site under the namespace's current policy; nil without a policy.
     func currentScope(of namespace: String) throws -> Scope?
 
@@ -36,6 +38,13 @@ package protocol IndexSource: Sendable {
     func erasureMarks() throws -> ErasureMarks
 
     func report(operation: String, error: any Error)
+}
+
+extension IndexSource {
+    /// Whether the feed continues an epoch, as it does after a restart or a step of the clock.
+    package func continues(_ earlier: [UInt8]) throws -> Bool {
+        try earlier == epoch || resume(.beginning, of: earlier) != nil
+    }
 }
 
 extension StoreReader: IndexSource {

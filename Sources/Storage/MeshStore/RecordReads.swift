@@ -5,6 +5,7 @@ package import MeshCore
 package import MeshReplication
 package import MeshRules
 package import MeshTrust
+internal import Synchronization
 
 /// One entry of the change feed, with the current state of its key.
 package struct StoredChange: Sendable {
@@ -238,10 +239,14 @@ extension StoreReader {
         try read { try $0.changes(after: position, limit: limit, includesState: includesState) }
     }
 
-    /// The position at which a consumer's cursor resumes; nil if it must list the records again.
+    /// The position of a cursor, if this feed has issued it. The caller checks the horizons too.
     package func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
-        // Removals before the horizon were purged from the feed, so the consumer would miss them.
-        purging.isBeforeHorizon(position) ? nil : try read { try $0.resume(position, of: epoch) }
+        try read { try $0.resume(position, of: epoch) }
+    }
+
+    /// The scopes in which the feed has forgotten removals after a position, and up to where.
+    package func horizons(past position: FeedPosition) -> [Scope: FeedPosition] {
+        purging.horizon.withLock { $0 }.past(position)
     }
 
     package func scopes() throws -> [Scope] { try read { try $0.scopes() } }

@@ -190,9 +190,10 @@ package protocol RecordSnapshot: RecordIndex {
     /// A value of local metadata, which is written in the same transactions as the records.
     func metadata(_ name: String) throws -> [UInt8]?
 
-    /// Pages through the feed's `.removed` entries, so that they can be deleted in batches. Takes
-    /// the first `limit` at or before `position`, and returns the last one's position, if any.
-    func lastRemoval(through position: FeedPosition, limit: Int) throws -> FeedPosition?
+    /// Pages through the feed's `.removed` entries, in one scope or in all. Takes the first `limit`
+    /// at or before `position`, and returns the position of each scope's last one.
+    func lastRemovals(of scope: Scope?, through position: FeedPosition, limit: Int) throws
+        -> [Scope: FeedPosition]
 
     func byteCount() throws -> Int
 

@@ -40,8 +40,8 @@ package struct FeedEnd: Equatable, Sendable {
 /// Lets a standby process read the active server's records, to build its query index. A view lasts
 /// for one epoch of the change feed, within which the feed only grows.
 ///
-/// A failover or a restore starts a new epoch, and reads then throw `StoreError.unavailable`. The
-/// caller opens a new view, and calls `resume` to learn whether its feed position is still valid.
+/// A failover, a restore or a clock step starts a new epoch, and reads then throw `unavailable`.
+/// The caller opens a new view, and calls `resume` to learn whether its position is still valid.
 package final class StandbyView: IndexSource {
     package let epoch: [UInt8]
     private let store: any StandbyStore
@@ -111,7 +111,7 @@ package final class StandbyView: IndexSource {
         after position: FeedPosition, limit: Int, includesState: (Scope) -> Bool
     ) throws -> (changes: [StoredChange], position: FeedPosition) {
         try read { snapshot in
-            guard try position >= PurgeState.storedHorizon(in: snapshot) else {
+            guard try position >= Self.horizon(in: snapshot) else {
                 throw StoreError.unavailable("the feed has forgotten removals that were not read")
             }
             return try snapshot.changes(after: position, limit: limit, includesState: includesState)
@@ -120,10 +120,17 @@ package final class StandbyView: IndexSource {
 
     package func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
         try read { (snapshot: any RecordSnapshot) -> FeedPosition? in
-            guard try position >= PurgeState.storedHorizon(in: snapshot) else { return nil }
+            guard try position >= Self.horizon(in: snapshot) else { return nil }
             if epoch == self.epoch { return position <= lastPosition ? position : nil }
             return try snapshot.resume(position, of: epoch)
         }
+    }
+
+    /// A standby is not told which horizon has moved, so its reads check the highest one instead.
+    package func horizons(past position: FeedPosition) -> [Scope: FeedPosition] { [:] }
+
+    private static func horizon(in snapshot: any RecordSnapshot) throws -> FeedPosition {
+        FeedHorizon.position(try snapshot.metadata(FeedHorizon.key) ?? [])
     }
 
     package func currentScope(of namespace: String) throws -> Scope? {

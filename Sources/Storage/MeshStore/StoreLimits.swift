@@ -52,7 +52,7 @@ package enum StoreLimits {
     static let statesPerConflictScan = 500
     /// Bytes of values in a page of changes.
     package static let pageBytes = 1 << 20
-    /// Feed epochs that are remembered, one per start. Older cursors cannot resume.
+    /// Feed epochs that are remembered, one per start or clock step. Older cursors cannot resume.
     package static let epochs = 1024
     /// Certificates that are held in memory while the disk is full.
     static let deferredCertificates = 256

@@ -216,7 +216,8 @@ extension DictionaryRecords.State {
             logs[log]?.end = (header, signature)
         case .removeLog(let log): removeLog(log)
         case .removeLosingCommit(let name): losers[name] = nil
-        case .removeFeedNotices(let last): notices = notices.filter { $0.value > last.column }
+        case .removeFeedNotices(let scope, let last):
+            for name in selectNotices(of: scope, through: last).keys { notices[name] = nil }
         case .setMetadata(let name, let value): marks[name] = value
         case .reportKeyChange(let name):
             advance()
@@ -239,14 +240,17 @@ extension DictionaryRecords.State {
                 node: old.node, generation: generation, incarnation: old.incarnation,
                 epoch: old.epoch,
                 position: end, recordsWritten: old.recordsWritten)
-        case .beginFeedEpoch(let name):
+        case .beginFeedEpoch(let name, let keepsEarlier):
             guard let old = stored else { return }
-            epochs = [(name, position)]
+            epochs = (keepsEarlier ? epochs : []) + [(name: name, start: position)]
             stored = StoredStart(
                 node: old.node, generation: old.generation, incarnation: old.incarnation,
-                epoch: name,
-                position: end, recordsWritten: old.recordsWritten)
+                epoch: name, position: end, recordsWritten: old.recordsWritten)
         }
+    }
+
+    func selectNotices(of scope: Scope?, through last: FeedPosition) -> [KeyName: UInt64] {
+        notices.filter { $0.value <= last.column && (scope == nil || $0.key.scope == scope) }
     }
 
     private mutating func saveEvidence(_ headers: [SignedHeader], of log: LogName, in mesh: MeshID)

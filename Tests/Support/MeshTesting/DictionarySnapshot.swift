@@ -298,9 +298,12 @@ final class DictionarySnapshot: RecordSnapshot {
 
     func metadata(_ name: String) -> [UInt8]? { state.marks[name] }
 
-    func lastRemoval(through position: FeedPosition, limit: Int) -> FeedPosition? {
-        state.notices.values.filter { $0 <= position.column }.sorted().prefix(limit).last
-            .map(FeedPosition.init(column:))
+    func lastRemovals(of scope: Scope?, through last: FeedPosition, limit: Int)
+        -> [Scope: FeedPosition]
+    {
+        let all = state.selectNotices(of: scope, through: last).sorted { $0.value < $1.value }
+        let oldest = all.prefix(limit).map { ($0.key.scope, FeedPosition(column: $0.value)) }
+        return Dictionary(oldest) { $1 }
     }
 
     func end(

@@ -113,6 +113,19 @@ private struct OwnThread: SuiteTrait, TestTrait, TestScoping {
         #expect(try await index.count(prices) == 80)
     }
 
+    @Test func `go on after the clock steps back`() async throws {
+        try await write(0..<3, to: menu)
+        #expect(try await index.count(menu) == 3)
+        let epoch: [UInt8] = store.reader.epoch
+        store.writer.correctClock(by: 5000)
+        store.heartbeat(at: 0)
+        try await write(3..<4, to: menu)
+        #expect(store.reader.epoch != epoch)
+        #expect(try await index.count(menu) == 4)
+        // A rebuild would have read the fourth record without the observer.
+        #expect(observer.indexed == ["menu": 4])
+    }
+
     @Test func `do not resume when a query reaches a closed index`() async throws {
         index.follower.close()
         await #expect(throws: StoreError.closed) { _ = try await self.index.count(self.menu) }

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import MeshCore
+import MeshIndex
+import MeshQuery
 import MeshReplication
 import MeshRules
 import MeshStore
 import MeshTesting
 import MeshTrust
+import Synchronization
 import Testing
 
 private let prices = Scope("prices@site/s1")!
@@ -14,12 +17,20 @@ private let orders = Scope("orders@site/s1")!
 /// A change-feed consumer that keeps its progress as text and reconnects for every read.
 private struct Consumer {
     var cursor: String?
+    var filter: FeedSubscription.Filter = FeedSubscription.Filter(scopes: { !$0.isBuiltIn })
+    /// The scopes in which the last read reported missed removals.
+    private(set) var missed: [Scope] = []
     private var entries: [Scope: [String: String]] = [:]
 
     /// Reads up to `pages` pages of two events at each of `times`.
     mutating func read(
         _ store: Store, pages: Int = .max, at times: [Duration] = [.zero]
     ) throws -> [String] {
+        var feed: PagedFeed = try connect(to: store)
+        return try read(&feed, pages: pages, at: times)
+    }
+
+    func connect(to store: Store) throws -> PagedFeed {
         var subscription = FeedSubscription()
         subscription.cursor = cursor.flatMap(PagedCursor.init)
         for (scope, stored) in entries {
@@ -28,8 +39,12 @@ private struct Consumer {
             #expect(isValid)
             subscription.scopes[scope] = progress
         }
-        var feed = try PagedFeed(
-            store.reader, subscription, filter: .init(scopes: { !$0.isBuiltIn }), pageSize: 2)
+        return try PagedFeed(store.reader, subscription, filter: filter, pageSize: 2)
+    }
+
+    mutating func read(
+        _ feed: inout PagedFeed, pages: Int = .max, at times: [Duration] = [.zero]
+    ) throws -> [String] {
         var events: [String] = []
         for time in times {
             for _ in 0..<pages {
@@ -40,6 +55,7 @@ private struct Consumer {
         }
         let (position, changes) = feed.drainProgress()
         cursor = position.text
+        missed = exchange(&feed.scopesWithMissedRemovals, with: []).sorted()
         for (scope, changed) in changes {
             for (name, value) in changed { entries[scope, default: [:]][name] = value }
         }
@@ -47,6 +63,7 @@ private struct Consumer {
     }
 
     private static func describe(_ item: FeedItem) -> String {
+        if case .removal(let key, let cause) = item.kind { return "\(key) \(cause.rawValue)" }
         guard case .change(let key, let version, _, _) = item.kind else { return "\(item.kind)" }
         return "\(key)=\(String(decoding: version?.record.body ?? [], as: UTF8.self))"
     }
@@ -253,5 +270,213 @@ private struct Consumer {
         #expect(try await one.reconcile(with: two) != nil)
         #expect(try consumer.read(one).contains("b=1"))
         #expect(try consumer.read(two) == [])
+    }
+}
+
+/// What a clock step and a purge cost the readers of the feed. The server is the only one of its
+/// mesh, and `visits` (a log) and `carts` (a register) have a retention period of 100 days.
+@Suite(.serialized) final class `The feed's readers` {
+    private final class Rebuilds: IndexObserver {
+        let count: Mutex<Int> = Mutex(0)
+
+        func observes(_ namespace: String) -> Bool { false }
+        func indexChanged(_ changes: [IndexChange], in namespace: String, matcher: RowMatcher) {}
+        func indexReplaced(_ namespace: String) { count.withLock { $0 += 1 } }
+    }
+
+    private let visits: Scope = Scope("visits@site/hq")!
+    private let carts: Scope = Scope("carts@site/hq")!
+    private let mesh: TestMesh
+    private var daysPassed: Int64 = 0
+
+    init() throws { mesh = try TestMesh() }
+
+    /// Writes the log entries `a` and `b`, and the carts `kept` and `gone`.
+    private func fill(_ store: Store) async throws {
+        for (name, merge) in [("visits", MergeKind.log), ("carts", .register)] {
+            let policy = NamespacePolicy(audience: .site, writers: .site, merge: merge)
+            let write = try mesh.define(name, policy, retention: .period(RetentionPeriod("100d")!))
+            _ = try await store.writer.write(
+                WriteRequest(scope: NamespacePolicy.scope, writes: [write]))
+        }
+        for key in ["a", "b"] { try await store.put(visits, key, "1") }
+        for key in ["kept", "gone"] { try await store.put(carts, key, "1") }
+    }
+
+    private func open(_ kind: StoreKind) async throws -> Store {
+        let store: Store = try kind.open(mesh, mesh.identity("centre", site: "hq", central: true))
+        try await fill(store)
+        return store
+    }
+
+    private func purge(_ store: Store, afterDays days: Int64) throws {
+        daysPassed += days
+        store.writer.correctClock(by: -daysPassed * 86_400_000)
+        var conditions = PurgeConditions()
+        conditions.now = store.reader.nowMs
+        conditions.isClockConfirmed = true
+        conditions.syncedOrDeparted = [store.reader.author.node]
+        var purger = Purger(store.writer)
+        try purger.run(conditions) {}
+    }
+
+    /// Deletes the cart `gone`, and purges its tombstone and both log entries.
+    private func expire(_ store: Store) async throws {
+        try await store.delete(carts, "gone")
+        for days in [101, 8] as [Int64] { try purge(store, afterDays: days) }
+        #expect(try store.reader.liveCount(in: carts) == 1)
+        #expect(try store.reader.liveCount(in: visits) == 0)
+    }
+
+    /// A consumer that has read all of one scope.
+    private func consumer(of scope: Scope, at store: Store) throws -> Consumer {
+        var consumer = Consumer()
+        consumer.filter = FeedSubscription.Filter(scopes: { $0 == scope })
+        #expect(try consumer.read(store).count == 2)
+        return consumer
+    }
+
+    @Test(arguments: StoreKind.allCases)
+    func `go on after the clock steps back`(kind: StoreKind) async throws {
+        let store: Store = try await open(kind)
+        let away: Consumer = try consumer(of: carts, at: store)
+        var connected: Consumer = away
+        var feed: PagedFeed = try connected.connect(to: store)
+        let epoch: [UInt8] = store.reader.epoch
+        let end: FeedPosition = store.reader.lastPosition
+        for step in 1...2 {
+            store.writer.correctClock(by: Int64(step) * 5000)
+            store.heartbeat(at: 0)
+            try await store.put(carts, "new", "\(step)")
+            #expect(try connected.read(&feed) == ["new=\(step)"])
+        }
+        #expect(feed.epoch == store.reader.epoch && feed.epoch != epoch)
+        #expect(try connected.read(store) == [])
+        var returning: Consumer = away
+        #expect(try returning.read(store) == ["new=2"])
+        #expect(try store.reader.resume(end, of: epoch) == end)
+        // Only a history that was lost in a restore can have issued this cursor.
+        #expect(try store.reader.resume(store.reader.lastPosition, of: epoch) == nil)
+    }
+
+    @Test(arguments: StoreKind.allCases, [false, true])
+    func `lose only the scope whose tombstone was purged`(kind: StoreKind, isConnected: Bool)
+        async throws
+    {
+        let store: Store = try await open(kind)
+        var ofVisits: Consumer = try consumer(of: visits, at: store)
+        var ofCarts: Consumer = try consumer(of: carts, at: store)
+        var feed: PagedFeed = try ofCarts.connect(to: store)
+        #expect(try ofCarts.read(&feed) == [])
+        let bookmark: Bookmark = try #require(
+            try store.reader.bookmarks.make(
+                at: store.reader.lastPosition, of: "visits", since: 0, { $0 == self.visits }))
+        try await expire(store)
+
+        #expect(try ofVisits.read(store) == ["a expired", "b expired"])
+        #expect(ofVisits.missed == [])
+        if !isConnected { feed = try ofCarts.connect(to: store) }
+        let events: [String] = try ofCarts.read(&feed)
+        #expect(events.contains("reset") && events.contains("kept=1") && events.last == "complete")
+        #expect(ofCarts.missed == [carts])
+        #expect(try ofCarts.read(store) == [] && ofCarts.missed == [])
+        for scope in [visits, carts] {
+            let start: ConsumerStart? = try store.reader.bookmarks.resume(
+                bookmark, of: store.reader.epoch, { $0 == scope })
+            #expect((start != nil) == (scope == visits))
+        }
+    }
+
+    @Test(arguments: StoreKind.allCases)
+    func `are told of expiry events that the feed has forgotten`(kind: StoreKind) async throws {
+        let store: Store = try await open(kind)
+        var late: Consumer = try consumer(of: visits, at: store)
+        var early: Consumer = late
+        try await expire(store)
+        // An erasure does this in its own scopes.
+        try store.writer.purges.removeFeedNotices(of: carts, through: .end)
+        #expect(try early.read(store) == ["a expired", "b expired"])
+        for key in ["c", "d"] {
+            try await store.put(visits, key, "1")
+            try purge(store, afterDays: 31)
+        }
+        #expect(try late.read(store) == ["c=1", "d=1"])
+        #expect(late.missed == [visits])
+        #expect(try early.read(store) == ["c=1", "d=1"])
+        #expect(early.missed == [])
+    }
+
+    @Test func `are told that a failover may skip expiry events`() async throws {
+        let store: Store = try await open(.sqlite)
+        let neighbour: Store = try mesh.store(mesh.identity("b", site: "hq"))
+        #expect(try await neighbour.reconcile(with: store) != nil)
+        var moving: Consumer = try consumer(of: visits, at: store)
+        #expect(moving.missed == [])
+        #expect(try moving.read(neighbour) == [])
+        #expect(moving.missed == [visits])
+    }
+
+    @Test func `are warned if records have expired since another server's checkpoint`() async throws
+    {
+        let store: Store = try await open(.sqlite)
+        try purge(store, afterDays: 90)
+        try await store.put(visits, "c", "1")
+        let neighbour: Store = try mesh.store(mesh.identity("b", site: "hq"))
+        #expect(try await neighbour.reconcile(with: store) != nil)
+        let isFollowed: (Scope) -> Bool = { [visits] in $0 == visits }
+        let made: Bookmark? = try neighbour.reader.bookmarks.make(
+            at: neighbour.reader.lastPosition, of: "visits", since: 0, isFollowed)
+        let bookmark: Bookmark = try #require(made)
+        func resume() throws -> ConsumerStart? {
+            try store.reader.bookmarks.resume(bookmark, of: neighbour.reader.epoch, isFollowed)
+        }
+        #expect(try resume()?.mayMissExpiries == false)
+        try purge(store, afterDays: 19)
+        #expect(try resume()?.mayMissExpiries == true)
+    }
+
+    @Test(arguments: StoreKind.allCases)
+    func `find the same horizons after a restart`(kind: StoreKind) async throws {
+        let identity = mesh.identity("centre", site: "hq", central: true)
+        let records: any RecordStore = try kind.records(mesh, identity)
+        let store: Store = try kind.open(mesh, identity, on: records)
+        try await fill(store)
+        let start: FeedPosition = store.reader.lastPosition
+        try await expire(store)
+        let horizons: [Scope: FeedPosition] = store.reader.horizons(past: start)
+        #expect(Array(horizons.keys) == [carts])
+        let next: Store = try kind.open(mesh, identity, on: records)
+        #expect(next.reader.horizons(past: start) == horizons)
+    }
+
+    @Test func `keep a query index that lags behind a purge in another namespace`() async throws {
+        let store: Store = try await open(.sqlite)
+        let rebuilds = Rebuilds()
+        let index = FieldIndex(of: store.reader, path: nil, observer: rebuilds)
+        var query = Query("visits", at: .all)
+        query.wantsTotal = true
+        #expect(try await index.execute(query, timeout: .seconds(600)).total == 2)
+        let before: Int = rebuilds.count.withLock { $0 }
+        try await store.put(visits, "c", "1")
+        try await expire(store)
+        #expect(try await index.execute(query, timeout: .seconds(600)).total == 0)
+        let after: Int = rebuilds.count.withLock { $0 }
+        #expect(after == before)
+    }
+
+    @Test func `apply the horizon of an older release to every scope`() {
+        let scopes: [Scope] = [visits, carts]
+        let positions: [FeedPosition] = (0..<5).map { FeedPosition(at: UInt64($0)) }
+        var metadata: [String: [UInt8]] = ["horizon": Array(positions[2].description.utf8)]
+        var horizon = FeedHorizon(of: scopes) { _ in metadata }
+        metadata.merge(horizon.raise(to: [carts: positions[3]])) { $1 }
+        #expect(metadata["horizon"] == Array(positions[3].description.utf8))
+        horizon = FeedHorizon(of: scopes) { _ in metadata }
+        #expect(horizon.past(positions[1]) == [visits: positions[2], carts: positions[3]])
+        #expect(horizon.past(positions[2]) == [carts: positions[3]])
+        // The older release runs again, and purges more.
+        metadata["horizon"] = Array(positions[4].description.utf8)
+        horizon = FeedHorizon(of: scopes) { _ in metadata }
+        #expect(horizon.past(positions[3]) == [visits: positions[4], carts: positions[4]])
     }
 }

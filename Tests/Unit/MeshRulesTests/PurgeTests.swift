@@ -157,7 +157,8 @@ private struct Fleet {
         }
         // The change feed's notice of the removal is itself deleted after 30 days.
         func notice() throws -> FeedPosition? {
-            try fleet.centre.reader.read { try $0.lastRemoval(through: .end, limit: 1) }
+            try fleet.centre.reader.read { try $0.lastRemovals(of: nil, through: .end, limit: 1) }
+                .values.first
         }
         #expect(try notice() != nil)
         fleet.pass(days: 31)

@@ -211,7 +211,7 @@ private let namespaces: [String: NamespacePolicy] = [
     }
 
     @Test(arguments: [false, true])
-    func `invalidates feed cursors after a clock jump only if positions are ahead of the clock`(
+    func `ends the feed's epoch after a clock jump only if positions are ahead of the clock`(
         isSetBack: Bool
     ) async throws {
         let till = try await open()

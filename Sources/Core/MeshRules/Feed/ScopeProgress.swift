@@ -20,8 +20,7 @@ package struct ScopeProgress: Sendable {
         case rowMissing
         /// The consumer sent no cursor, or a cursor from another server.
         case foreign
-        /// The cursor is from this server, but a repair has since restarted the feed, or the feed
-        /// has forgotten deletions that came after the cursor.
+        /// The cursor is from this server, but a repair has since restarted the feed.
         case invalidated
     }
 

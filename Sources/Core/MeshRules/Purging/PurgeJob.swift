@@ -23,10 +23,11 @@ package enum PurgeJob: Sendable {
     case replaceLoser(Digest, with: CommitsMessage)
     /// Rewrites a page of `DiscardArchive`, which keeps records removed by revocations and forks.
     case replaceArchivePage(page: Int, old: [UInt8]?, new: [UInt8])
-    /// Deletes the change feed's entries about removed records, up to a position.
-    case removeFeedNotices(through: FeedPosition)
+    /// Deletes the change feed's entries about removed records, in one scope or in all.
+    case removeFeedNotices(of: Scope?, through: FeedPosition)
     /// Stores the purger's progress.
     case metadata(String, [UInt8])
+    case metadataBatch([String: [UInt8]])
 
     /// A superseded row must name its successor. Hidden rows name this dot of a nonexistent node.
     package static let placeholderSuccessor = Dot(
@@ -50,7 +51,7 @@ package enum PurgeJob: Sendable {
             reads.metadata.formUnion([
                 DiscardArchive.metadataKey, DiscardArchive.metadataKey(ofPage: page),
             ])
-        case .abandonRepair, .replaceLoser, .removeFeedNotices, .metadata: break
+        case .abandonRepair, .replaceLoser, .removeFeedNotices, .metadata, .metadataBatch: break
         }
     }
 
@@ -75,8 +76,11 @@ package enum PurgeJob: Sendable {
             work.change(.storeLosingCommit(hash, of: message.author.node, message))
         case .replaceArchivePage(let page, let old, let new):
             DiscardArchive.replace(page, old: old, new: new, in: &work)
-        case .removeFeedNotices(let position): work.change(.removeFeedNotices(through: position))
+        case .removeFeedNotices(let scope, let position):
+            work.change(.removeFeedNotices(of: scope, through: position))
         case .metadata(let name, let value): work.change(.setMetadata(name, value))
+        case .metadataBatch(let values):
+            for name in values.keys.sorted() { work.change(.setMetadata(name, values[name] ?? [])) }
         }
         return nil
     }

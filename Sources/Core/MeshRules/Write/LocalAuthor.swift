@@ -16,7 +16,7 @@ struct LocalAuthor {
     private(set) var current: Author
     /// The last timestamp that was issued.
     private(set) var stamp: HybridTime
-    /// The change feed's new ID, if this transaction has invalidated the consumers' cursors.
+    /// The change feed's new ID, if this transaction has begun an epoch.
     private(set) var newEpoch: [UInt8]?
     /// Whether the generation exists to rewrite records that a fork discarded. It inherits nothing.
     private(set) var isInRescueGeneration: Bool = false
@@ -73,9 +73,9 @@ struct LocalAuthor {
         beginEpoch(in: &work)
     }
 
-    /// Invalidates all feed cursors, so that every consumer resynchronises.
-    mutating func beginEpoch(in work: inout Workspace) {
-        work.change(.beginFeedEpoch(spareEpoch))
+    /// Invalidates all feed cursors, or with `keepingEarlier` only those beyond the feed's end.
+    mutating func beginEpoch(keepingEarlier: Bool = false, in work: inout Workspace) {
+        work.change(.beginFeedEpoch(spareEpoch, keepsEarlier: keepingEarlier))
         newEpoch = spareEpoch
     }
 

@@ -64,7 +64,9 @@ public struct ChangeService: Sendable {
         let feed = PagedFeed(store, from: start, filter: filter.storeFilter)
         let connection = try connect(
             feed, filter.access, following: follows ? filter.interest : nil)
-        return ChangeReader(connection: connection, bookmarks: store.bookmarks, filter: filter)
+        return ChangeReader(
+            connection: connection, bookmarks: store.bookmarks, filter: filter,
+            mayMissExpiries: start.mayMissExpiries)
     }
 
     /// Opens the feed for a consumer that also stores its progress in each log, which any server

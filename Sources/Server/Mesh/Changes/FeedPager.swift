@@ -22,25 +22,23 @@ package struct FeedPager: Sendable {
             let purges: PurgeState? = wantsErasures ? purging : nil
             let events = page.items.map { [mesh] in FeedEvent($0, mesh: mesh, purging: purges) }
             return (events, page.isCaughtUp)
-        } catch PagedFeed.Interruption.outrun {
-            throw MeshError(.busy, "records were purged while the feed was behind; resume the feed")
         } catch is PagedFeed.Interruption {
             throw MeshError(.busy, "the server is repairing its database; resume the feed")
         }
     }
 
-    /// Returns, by scope, how many log entries have expired unread since the last call.
-    package mutating func takeExpired() -> [String: UInt64]? {
-        let counts = connection.feed.drainExpiredCounts().map { ($0.description, $1) }
-        return counts.isEmpty ? nil : Dictionary(uniqueKeysWithValues: counts)
-    }
-
-    /// Returns what the events since the last call add to the consumer's progress.
-    package mutating func takeProgress() -> FeedProgressUpdate {
+    /// Makes a page of the events since the last call, with the progress that they add.
+    package mutating func takePage(_ events: [FeedEvent], isCaughtUp: Bool) -> FeedPage {
         let (cursor, scopes) = connection.feed.drainProgress()
-        return FeedProgressUpdate(
+        let progress = FeedProgressUpdate(
             cursor: cursor.text,
             scopes: Dictionary(uniqueKeysWithValues: scopes.map { ($0.description, $1) }))
+        var page = FeedPage(events: events, progress: progress, caughtUp: isCaughtUp)
+        let counts = connection.feed.drainExpiredCounts().map { ($0.description, $1) }
+        if !counts.isEmpty { page.expired = Dictionary(uniqueKeysWithValues: counts) }
+        let missed: Set<Scope> = exchange(&connection.feed.scopesWithMissedRemovals, with: [])
+        if !missed.isEmpty { page.missedRemovals = missed.sorted().map(\.description) }
+        return page
     }
 }
 

@@ -83,10 +83,7 @@ private struct PageSender {
             let isQuiet = lastCaughtUp.map { .now - $0 < ChangeHub.heartbeat } ?? false
             if !events.isEmpty || !isCaughtUp || !isQuiet {
                 var json = JSONWriter()
-                var page = FeedPage(
-                    events: events, progress: pager.takeProgress(), caughtUp: isCaughtUp)
-                page.expired = pager.takeExpired()
-                page.write(to: &json)
+                pager.takePage(events, isCaughtUp: isCaughtUp).write(to: &json)
                 json.endLine()
                 try await writer.write(ByteBuffer(bytes: json.bytes))
                 lastCaughtUp = isCaughtUp ? .now : nil

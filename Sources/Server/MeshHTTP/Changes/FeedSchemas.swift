@@ -27,6 +27,7 @@ enum FeedSchemas {
                 "type": "object", "additionalProperties": ["type": "integer"],
                 "description": "By scope, the log entries that expired before they were read.",
             ],
+            "missed_removals": .texts("The scopes in which events about removed keys may be lost."),
             "missing": ShardSchemas.missing,
         ], required: ["events", "progress", "caught_up"])
 

@@ -67,10 +67,10 @@ struct NewestKeys: Sendable {
         let feedEnd: FeedPosition = store.lastPosition
         for _ in 0...Self.feedPagesMax {
             position = store.skipUnchanged(namespace, after: position)
-            if position >= feedEnd { return store.epoch == epoch }
+            if position >= feedEnd { return try store.continues(epoch) }
             let page = try store.changes(
                 after: position, limit: Self.feedPageSize, includesState: selection.scopes.contains)
-            if store.purging.isBeforeHorizon(position) { break }
+            if !selection.scopes.isDisjoint(with: store.horizons(past: position).keys) { break }
             apply(page.changes)
             position = page.position == position ? feedEnd : page.position
         }

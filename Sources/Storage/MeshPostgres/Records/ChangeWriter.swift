@@ -127,16 +127,16 @@ final class ChangeWriter {
         case .storeLosingCommit(let name, let node, let message):
             losingCommitsDropped += try forks.addLosingCommit(name, of: node, message: message)
         case .removeLosingCommit(let name): forks.removeLosingCommit(name)
-        case .removeFeedNotices(let last):
+        case .removeFeedNotices(let scope, let last):
             flush()
-            FeedQueries(session: session).deleteRemovals(through: last)
+            FeedQueries(session: session).deleteRemovals(of: scope, through: last)
         case .setMetadata(let name, let value): MetadataTable(session: session).set(name, to: value)
         case .storeRevocation(let revocation): add(revocation)
         case .storeIdempotencyEntry(let name, let response):
             buffer.idempotencyEntries.append((name, response))
         case .beginGeneration(let generation):
             setColumn("life = \(Int64(bitPattern: generation.value))")
-        case .beginFeedEpoch(let name): beginFeedEpoch(name)
+        case .beginFeedEpoch(let name, let keepsEarlier): beginFeedEpoch(name, keepsEarlier)
         }
     }
 
@@ -290,11 +290,11 @@ final class ChangeWriter {
     }
 
     /// Gives the change feed a new ID (epoch), which invalidates all earlier cursors.
-    private func beginFeedEpoch(_ epochID: [UInt8]) {
-        session.queue("DELETE FROM holdfast.epoch WHERE store = \(session.store)")
-        session.queue(
-            "INSERT INTO holdfast.epoch VALUES(\(session.store), \(epochID), \(state.feedEnd.column), 0)"
-        )
+    private func beginFeedEpoch(_ epochID: [UInt8], _ keepsEarlier: Bool) {
+        if !keepsEarlier {
+            session.queue("DELETE FROM holdfast.epoch WHERE store = \(session.store)")
+        }
+        FeedQueries(session: session).beginEpoch(epochID, at: state.feedEnd)
         setColumn("epoch = \(epochID)")
     }
 }

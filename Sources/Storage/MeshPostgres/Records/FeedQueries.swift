@@ -57,23 +57,52 @@ struct FeedQueries {
         return Array(entries.sorted { $0.entry.position < $1.entry.position }.prefix(limit))
     }
 
-    private func removalRows(through position: FeedPosition) -> SQL {
-        "holdfast.notice WHERE store = \(session.store) AND arrival <= \(position.column)"
+    private func removalRows(of scope: Scope?, through position: FeedPosition) -> SQL {
+        let all: SQL =
+            "holdfast.notice WHERE store = \(session.store) AND arrival <= \(position.column)"
+        guard let scope else { return all }
+        return "\(all) AND scope = \(scope)"
     }
 
-    func lastRemoval(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
-        let oldest: SQL =
-            "SELECT arrival FROM \(removalRows(through: position)) ORDER BY arrival LIMIT \(limit)"
-        return try session.rows("SELECT max(arrival) FROM (\(oldest)) n")[0].only.position
+    func lastRemovals(of scope: Scope?, through position: FeedPosition, limit: Int) throws
+        -> [Scope: FeedPosition]
+    {
+        let rows = try session.rows(
+            """
+            SELECT scope, max(arrival) AS position FROM (SELECT scope, arrival
+            FROM \(removalRows(of: scope, through: position)) ORDER BY arrival LIMIT \(limit)) n
+            GROUP BY scope
+            """)
+        return rows.reduce(into: [:]) { found, row in
+            if let scope = Scope(row["scope"].text) { found[scope] = row["position"].position }
+        }
     }
 
-    func deleteRemovals(through position: FeedPosition) {
-        session.queue("DELETE FROM \(removalRows(through: position))")
+    func deleteRemovals(of scope: Scope?, through position: FeedPosition) {
+        session.queue("DELETE FROM \(removalRows(of: scope, through: position))")
+    }
+
+    /// Ends the current epoch at `feedEnd`. The most recent epochs are kept, so that their cursors
+    /// can resume. `term` orders those that have the same `start`.
+    func beginEpoch(_ name: [UInt8], at feedEnd: FeedPosition) {
+        let store: SQL = session.store
+        session.queue(
+            """
+            INSERT INTO holdfast.epoch
+            SELECT \(store), \(name), \(feedEnd.column), coalesce(max(term), 0) + 1
+            FROM holdfast.epoch WHERE store = \(store) ON CONFLICT DO NOTHING
+            """)
+        session.queue(
+            """
+            DELETE FROM holdfast.epoch WHERE store = \(store) AND term <= (
+                SELECT term FROM holdfast.epoch WHERE store = \(store)
+                ORDER BY term DESC LIMIT 1 OFFSET \(StoreLimits.epochs))
+            """)
     }
 
     /// Returns whether a consumer may continue reading from `position`.
     ///
-    /// An *epoch* is the part of the feed that one run of the server wrote. `position` must not lie
+    /// An *epoch* ends when the server restarts or its clock steps back. `position` must not lie
     /// past the end of `epoch`, and must match either a stored row or the boundary of an epoch.
     func canResume(at position: FeedPosition, of epoch: [UInt8]) throws -> Bool {
         let (store, number): (SQL, UInt64) = (session.store, position.column)

@@ -236,8 +236,10 @@ final class PostgresSnapshot: RecordSnapshot {
         try MetadataTable(session: session).value(of: name).get()
     }
 
-    func lastRemoval(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
-        try FeedQueries(session: session).lastRemoval(through: position, limit: limit)
+    func lastRemovals(of scope: Scope?, through position: FeedPosition, limit: Int) throws
+        -> [Scope: FeedPosition]
+    {
+        try FeedQueries(session: session).lastRemovals(of: scope, through: position, limit: limit)
     }
 
     func commits(

@@ -59,8 +59,7 @@ struct Takeover {
         return lease
     }
 
-    /// Saves the lease and the change feed's new ID (epoch). The most recent epochs are kept, so
-    /// that a consumer can resume from a cursor that an earlier process issued.
+    /// Saves the lease and the change feed's new ID (epoch).
     private func save(_ lease: WriterLease, commits: Int) {
         let (store, start) = (session.store, lease.start)
         session.queue(
@@ -70,17 +69,6 @@ struct Takeover {
             life = \(Int64(bitPattern: start.generation.value)),
             incarnation = \(Int64(bitPattern: start.incarnation.value)) WHERE store = \(store)
             """)
-        session.queue(
-            """
-            INSERT INTO holdfast.epoch
-            VALUES(\(store), \(start.epoch), \(lease.feedEnd.column), \(lease.number))
-            ON CONFLICT DO NOTHING
-            """)
-        session.queue(
-            """
-            DELETE FROM holdfast.epoch WHERE store = \(store) AND term <= (
-                SELECT term FROM holdfast.epoch WHERE store = \(store)
-                ORDER BY term DESC LIMIT 1 OFFSET \(StoreLimits.epochs))
-            """)
+        FeedQueries(session: session).beginEpoch(start.epoch, at: lease.feedEnd)
     }
 }

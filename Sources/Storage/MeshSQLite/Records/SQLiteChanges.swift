@@ -152,8 +152,9 @@ final class SQLiteChanges {
                 name, of: node, message: message, cipher: cipher, db: db)
         case .removeLosingCommit(let name):
             try db.run("DELETE FROM loser WHERE name = ?", .fixed(name))
-        case .removeFeedNotices(let position):
-            try db.run("DELETE FROM notice WHERE arrival <= ?", .sequence(position.column))
+        case .removeFeedNotices(let scope, let position):
+            let name: SQLValue = scope.map { SQLValue.text($0.description) } ?? .null
+            try db.run("DELETE FROM \(SQLiteSnapshot.notices)", .sequence(position.column), name)
         case .setMetadata(let name, let value): try Meta.set(db, "mark/" + name, value: value)
         case .storeRevocation(let revocation):
             try db.run(
@@ -167,12 +168,9 @@ final class SQLiteChanges {
             var writer = WireWriter()
             writer.u64(generation.value)
             try Meta.set(db, "life", value: writer.bytes)
-        case .beginFeedEpoch(let name):
-            // The feed gets a new ID (epoch), which invalidates all earlier cursors.
-            try db.run("DELETE FROM epoch")
-            try db.run(
-                "INSERT INTO epoch VALUES(?, ?, 0)", .bytes(name), .sequence(counters.feedEnd))
-            try Meta.set(db, "epoch", value: name)
+        case .beginFeedEpoch(let name, let keepsEarlier):
+            if !keepsEarlier { try db.run("DELETE FROM epoch") }
+            try SQLiteStart.beginEpoch(name, at: counters.feedEnd, db)
         }
     }
 

@@ -58,13 +58,28 @@ extension SQLiteSnapshot {
 
     func metadata(_ name: String) throws -> [UInt8]? { try Meta.get(db, "mark/" + name) }
 
-    func lastRemoval(through position: FeedPosition, limit: Int) throws -> FeedPosition? {
-        try db.first(
+    /// Selects the notices up to the position ?1, in the scope named ?2 or in all if that is null.
+    static let notices: String = """
+        notice WHERE arrival <= ?1
+        AND (?2 IS NULL OR scope = (SELECT id FROM scope WHERE name = ?2))
+        """
+
+    func lastRemovals(of scope: Scope?, through position: FeedPosition, limit: Int) throws
+        -> [Scope: FeedPosition]
+    {
+        var found: [Scope: FeedPosition] = [:]
+        let name: SQLValue = scope.map { SQLValue.text($0.description) } ?? .null
+        try db.each(
             """
-            SELECT max(arrival) FROM
-            (SELECT arrival FROM notice WHERE arrival <= ? ORDER BY arrival LIMIT ?)
-            """, .sequence(position.column), .int(Int64(limit))
-        ) { $0.only.position }.flatMap(\.self)
+            SELECT name, max(arrival) AS position FROM
+            (SELECT scope AS id, arrival FROM \(Self.notices) ORDER BY arrival LIMIT ?3)
+            JOIN scope USING (id) GROUP BY name
+            """, list: [.sequence(position.column), name, .int(Int64(limit))]
+        ) { row in
+            if let scope = Scope(row["name"].text) { found[scope] = row["position"].position }
+            return true
+        }
+        return found
     }
 
     func firstFeedPosition(
@@ -82,8 +97,8 @@ extension SQLiteSnapshot {
 
     /// Returns `position` if a consumer can resume the change feed there, and otherwise nil.
     ///
-    /// Each start of the server begins a new section of the feed, called an *epoch*. A consumer's
-    /// cursor consists of a position and the epoch in which the server issued the cursor.
+    /// Each start of the server or step back of its clock begins a section of the feed, called an
+    /// *epoch*. A cursor consists of a position and the epoch in which the server issued it.
     func resume(_ position: FeedPosition, of epoch: [UInt8]) throws -> FeedPosition? {
         let epochs = try db.rows("SELECT name, start FROM epoch ORDER BY start, number") {
             (name: $0["name"].bytes, start: $0["start"].sequence)

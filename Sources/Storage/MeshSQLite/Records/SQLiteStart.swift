@@ -71,7 +71,12 @@ enum SQLiteStart {
             try Meta.set(db, name, value: writer.bytes)
         }
         try backfill.save(db)
-        try Meta.set(db, "epoch", value: lease.start.epoch)
+        try beginEpoch(lease.start.epoch, at: lease.feedEnd.column, db)
+    }
+
+    /// Ends the current epoch at `feedEnd`.
+    static func beginEpoch(_ name: [UInt8], at feedEnd: UInt64, _ db: Database) throws {
+        try Meta.set(db, "epoch", value: name)
         // Keep only recent epochs. A feed consumer with an older cursor has to resynchronise.
         try db.run(
             """
@@ -81,8 +86,7 @@ enum SQLiteStart {
         // If a process writes nothing, two epochs have the same `start`. `number` orders them.
         try db.run(
             "INSERT OR IGNORE INTO epoch SELECT ?, ?, coalesce(max(number), 0) + 1 FROM epoch",
-            .bytes(lease.start.epoch),
-            .sequence(lease.feedEnd.column))
+            .bytes(name), .sequence(feedEnd))
     }
 
     /// Hashes the counter keys in idempotency entries, and returns whether it found any.

@@ -43,6 +43,11 @@ extension RecordSnapshot {
             .contains { $0.position <= position }
     }
 
+    func hasPurgeLists(after position: FeedPosition, _ isFollowed: (Scope) -> Bool) throws -> Bool {
+        try scopes().filter(isFollowed).flatMap(purgeListStates).flatMap(\.versions)
+            .contains { $0.position > position }
+    }
+
     private func purgeListStates(of scope: Scope) throws -> [KeyState] {
         try listAll(in: PurgeList.scope(for: scope), prefix: PurgeList.prefix(for: scope))
     }

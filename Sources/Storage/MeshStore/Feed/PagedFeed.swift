@@ -22,7 +22,7 @@ package struct PagedFeed: Sendable {
         case newEpoch
         /// A row could not be read. Progress past it would lose the record.
         case corruptRow
-        /// Old removals were purged from the feed before this connection had read them.
+        /// Old removals were purged from the feed before a cursor-only consumer had read them.
         case outrun
     }
 
@@ -69,9 +69,9 @@ package struct PagedFeed: Sendable {
 
     private let store: StoreReader
     private let filter: FeedSubscription.Filter
-    package let epoch: [UInt8]
-    /// The position up to which removals had been purged from the feed when the connection opened.
-    private let horizonAtOpen: FeedPosition
+    package private(set) var epoch: [UInt8]
+    /// The version of the `FeedHorizon` with which the position was last compared.
+    private var horizonVersion: Int = 0
     private let cursorOnlyStart: ConsumerStart?
     private var isCursorOnly: Bool { cursorOnlyStart != nil }
     private var skipsExisting: Bool = false
@@ -97,6 +97,8 @@ package struct PagedFeed: Sendable {
     /// A request that starts now and does not follow gets no stored record, and need not wait.
     private var sendsPendingErasures: Bool = false
     private var expiredCounts: [Scope: UInt64] = [:]
+    /// The scopes in which the consumer may have missed removals. The caller empties this.
+    package var scopesWithMissedRemovals: Set<Scope> = []
     private var erasuresVersion: Int = 0
     /// The scopes that may have erasures which the consumer has not received.
     private var scopesWithErasures: Set<Scope> = []
@@ -108,7 +110,7 @@ package struct PagedFeed: Sendable {
         self.cursorOnlyStart = cursorOnlyStart
         self.filter = filter
         epoch = store.epoch
-        horizonAtOpen = store.purging.horizon
+        horizonVersion = store.purging.horizon.withLock { $0.version }
         position = cursorOnlyStart.position
         pageSize = Self.rowsPerRead
     }
@@ -118,7 +120,7 @@ package struct PagedFeed: Sendable {
         _ store: StoreReader, _ subscription: FeedSubscription, filter: FeedSubscription.Filter,
         pageSize: Int = 500
     ) throws {
-        (self.pageSize, horizonAtOpen) = (pageSize, store.purging.horizon)
+        self.pageSize = pageSize
         (self.store, self.filter, epoch) = (store, filter, store.epoch)
         cursorOnlyStart = nil
         wantsErasures = subscription.wantsErasures
@@ -162,11 +164,19 @@ package struct PagedFeed: Sendable {
                 progress.erasures.reconcile(
                     with: try store.read { try sendableErasures(in: scope, $0) })
             }
+            // The feed continues from its end, and the logs do not show what has expired.
+            if isIncluded, subscription.scopes[scope] != nil,
+                cursorValidity == .foreign || cursorValidity == .invalidated,
+                store.purging.newestPolicy(of: scope.namespace)?.retention.period != nil
+            {
+                scopesWithMissedRemovals.insert(scope)
+            }
             if isIncluded { scopesToPlan.append(scope) }
             followers[scope] = ScopeFollower(scope, progress)
             // The consumer must store each scope's progress together with the first cursor.
             scopesToReport.insert(scope)
         }
+        try checkHorizons(past: subscription.cursor?.position ?? position)
     }
 
     /// Passes over entries that are neither in the consumer's scopes nor revocations.
@@ -189,12 +199,33 @@ package struct PagedFeed: Sendable {
             // A cursor may pass a corrupt row, because the repaired record gets a new position.
             return (snapshot.corruptItems.isEmpty || isCursorOnly) ? page : nil
         }
-        guard store.epoch == epoch else { throw Interruption.newEpoch }
-        if store.purging.isBeforeHorizon(previous, since: horizonAtOpen) {
-            throw Interruption.outrun
+        let currentEpoch: [UInt8] = store.epoch
+        guard try store.continues(epoch) else { throw Interruption.newEpoch }
+        epoch = currentEpoch
+        try checkHorizons(past: previous)
+        guard var page = intactPage else { throw Interruption.corruptRow }
+        if !scopesToPlan.isEmpty { page.isCaughtUp = false }
+        return page
+    }
+
+    /// Handles the scopes in which removals after `start` have left the feed since the last check.
+    private mutating func checkHorizons(past start: FeedPosition) throws {
+        let horizon: FeedHorizon = store.purging.horizon.withLock { $0 }
+        let seenVersion: Int = exchange(&horizonVersion, with: horizon.version)
+        let overtaken = horizon.past(start, since: seenVersion).keys.filter(filter.includesScope)
+        guard !overtaken.isEmpty else { return }
+        if isCursorOnly { throw Interruption.outrun }
+        scopesWithMissedRemovals.formUnion(overtaken)
+        var toPlan: Set<Scope> = Set(scopesToPlan)
+        for scope in overtaken {
+            // A reset deletes no log entry, so it only helps a consumer of states.
+            guard var progress = followers[scope]?.progress, progress.hasStates else { continue }
+            progress.requireReset()
+            followers[scope] = ScopeFollower(scope, progress)
+            scopesToReport.insert(scope)
+            toPlan.insert(scope)
         }
-        guard let intactPage else { throw Interruption.corruptRow }
-        return intactPage
+        scopesToPlan = toPlan.sorted(by: >)
     }
 
     /// Returns what the pages since the last call add to the consumer's progress.

@@ -93,21 +93,27 @@ package struct PurgeJobs: Sendable {
         return timeline
     }
 
-    /// Invalidates feed cursors before a position. Call this before dropping a deletion from the
-    /// feed, because a consumer with such a cursor would never learn of that deletion.
-    func raiseHorizon(to position: FeedPosition) throws(StoreError) {
-        guard position > store.purging.horizon else { return }
-        try run(.metadata(PurgeState.horizonKey, Array(position.description.utf8)))
-        store.purging.raiseHorizon(to: position)
+    /// Call this within `exclusively`, before dropping a removal from the feed. A consumer with an
+    /// earlier cursor would otherwise never learn of that removal.
+    func raiseHorizon(to positions: [Scope: FeedPosition]) throws(StoreError) {
+        var horizon: FeedHorizon = store.purging.horizon.withLock { $0 }
+        let metadata: [String: [UInt8]] = horizon.raise(to: positions)
+        guard !metadata.isEmpty else { return }
+        try run(.metadataBatch(metadata))
+        store.purging.horizon.withLock { $0 = horizon }
     }
 
     /// Deletes the feed's notices of removed records, which contain their keys, up to a position.
-    package func removeFeedNotices(through position: FeedPosition) throws {
-        while let last = try store.read({
-            try $0.lastRemoval(through: position, limit: Self.noticesPerJob)
-        }) {
-            try raiseHorizon(to: last)
-            try run(.removeFeedNotices(through: last))
+    ///
+    /// - Parameter scope: Nil for all scopes.
+    package func removeFeedNotices(of scope: Scope?, through position: FeedPosition) throws {
+        while true {
+            let batch: [Scope: FeedPosition] = try store.read {
+                try $0.lastRemovals(of: scope, through: position, limit: Self.noticesPerJob)
+            }
+            guard let last = batch.values.max() else { return }
+            try raiseHorizon(to: batch)
+            try run(.removeFeedNotices(of: scope, through: last))
         }
     }
 }

@@ -3,7 +3,7 @@
 internal import Dispatch
 package import MeshCore
 package import MeshReplication
-package import MeshRules
+internal import MeshRules
 package import MeshTrust
 internal import Synchronization
 
@@ -38,8 +38,6 @@ package final class PurgeState: Sendable {
         var successions: [String: Succession<PolicyDocument>] = [:]
     }
 
-    static let horizonKey = "horizon"
-
     let pending = Mutex(PendingChanges())
     let obstacles = Mutex<[Scope: Obstacle]>([:])
     /// Revoking a server brings back the records that the server had overwritten. A restored record
@@ -50,21 +48,21 @@ package final class PurgeState: Sendable {
     let blocklists: PurgeBlocklists
     /// This grows whenever `erasures` changes.
     let erasuresVersion: Atomic<Int> = Atomic(0)
+    let horizon: Mutex<FeedHorizon>
     private let erasureSets = Mutex<[Scope: ErasureSet]>([:])
     private let policies: Mutex<Policies> = Mutex(Policies())
-    private let horizonPosition: Mutex<FeedPosition>
     private let root: RootDocument
     private let serialQueue: DispatchQueue = DispatchQueue(label: "mesh.purge")
 
     init(_ snapshot: any RecordSnapshot, root: RootDocument) throws {
         self.root = root
         blocklists = try PurgeBlocklists(snapshot)
-        horizonPosition = Mutex(try Self.storedHorizon(in: snapshot))
-    }
-
-    static func storedHorizon(in snapshot: any RecordSnapshot) throws -> FeedPosition {
-        let stored: [UInt8]? = try snapshot.metadata(horizonKey)
-        return stored.flatMap { FeedPosition(String(decoding: $0, as: UTF8.self)) } ?? .beginning
+        let stored = try FeedHorizon(of: snapshot.feedScopes()) { keys in
+            var reads = ReadSet()
+            reads.metadata = keys
+            return try snapshot.fetch(reads).metadata
+        }
+        horizon = Mutex(stored)
     }
 
     /// Makes retention and erasure take turns. Both write back what they have read, so retention
@@ -92,27 +90,9 @@ package final class PurgeState: Sendable {
         policies.withLock { $0.successions }.filter(\.value.isContested).keys.sorted()
     }
 
-    /// The feed has forgotten deletions up to this position, so an earlier cursor is unusable.
-    package var horizon: FeedPosition { horizonPosition.withLock { $0 } }
-
-    /// A cursor at the beginning has missed nothing.
-    package func isBeforeHorizon(_ position: FeedPosition) -> Bool {
-        position > .beginning && position < horizon
-    }
-
-    /// Whether the horizon has overtaken a consumer. `start` was the horizon when it connected.
-    /// If the horizon has not moved since then, the consumer cannot have missed a deletion.
-    package func isBeforeHorizon(_ position: FeedPosition, since start: FeedPosition) -> Bool {
-        horizon != start && isBeforeHorizon(position)
-    }
-
     package func obstacle(in namespace: String) -> (scope: Scope, obstacle: Obstacle)? {
         obstacles.withLock { $0.filter { $0.key.namespace == namespace } }.min { $0.key < $1.key }
             .map { ($0.key, $0.value) }
-    }
-
-    func raiseHorizon(to position: FeedPosition) {
-        horizonPosition.withLock { $0 = max($0, position) }
     }
 
     /// Tells a transaction which records to refuse because they were erased, dropped or purged.

@@ -50,7 +50,7 @@ struct PurgeSweep {
                     $0.row.isLive && $0.row.version.record.kind == .delete
                 }
                 if let last = tombstones.map(\.row.position).max() {
-                    try writer.purges.raiseHorizon(to: last)
+                    try writer.purges.raiseHorizon(to: [scope: last])
                 }
                 // Even without rows, the job deletes empty commits and old empty logs.
                 let mayBeEmptyLog = page.rows.isEmpty && scan.endsOfOldLogs[log.author] != nil

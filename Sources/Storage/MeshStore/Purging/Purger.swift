@@ -137,6 +137,6 @@ package struct Purger: Sendable {
             "notices", at: now, interval: Self.waitMax, span: lifetime)
         let lastOldPosition = timeline.lastPosition(olderThan: lifetime, at: now)
         try writer.purges.removeFeedNotices(
-            through: max(lastOldPosition, store.lastPosition.earlier(by: lifetime)))
+            of: nil, through: max(lastOldPosition, store.lastPosition.earlier(by: lifetime)))
     }
 }

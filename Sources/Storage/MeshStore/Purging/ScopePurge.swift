@@ -194,7 +194,8 @@ struct ScopePurge {
             if let period = rule.retention.period {
                 // Pause first, so that the query index can catch up and keep a valid cursor.
                 try pause()
-                try writer.purges.raiseHorizon(to: newest.position.earlier(by: period.duration))
+                let horizon: FeedPosition = newest.position.earlier(by: period.duration)
+                try writer.purges.raiseHorizon(to: [scope: horizon])
             }
         }
         if rule.verificationDelay > .zero {

@@ -51,6 +51,8 @@ package struct ConsumerStart: Sendable {
     let position: FeedPosition
     /// The previous server's checkpoint, and where this server's feed ended at the failover.
     fileprivate var failover: (checkpoint: Checkpoint, end: FeedPosition)?
+    /// Whether the consumer comes from another server, and records have expired here since it left.
+    package fileprivate(set) var mayMissExpiries: Bool = false
 
     package init(at position: FeedPosition) { self.position = position }
 
@@ -183,15 +185,13 @@ package struct FeedBookmarks: Sendable {
     }
 
     /// Classifies a cursor. It is `foreign` if another server issued it, `invalidated` if the feed
-    /// was since purged or restarted, and `rowMissing` if only its own entry is gone.
+    /// was since restarted, and `rowMissing` if only its own entry is gone.
     func validity(
         of position: FeedPosition, in epoch: [UInt8], wasIssuedHere: Bool
     ) throws -> ScopeProgress.CursorValidity {
-        if store.purging.isBeforeHorizon(position) { return .invalidated }
         if try store.resume(position, of: epoch) != nil { return .valid }
         guard wasIssuedHere else { return .foreign }
-        let canReplayFeed: Bool = try store.resume(.beginning, of: epoch) != nil
-        return canReplayFeed ? .rowMissing : .invalidated
+        return try store.continues(epoch) ? .rowMissing : .invalidated
     }
 
     /// Finds where a consumer of some scopes resumes. Returns nil if it must reload all records.
@@ -201,12 +201,18 @@ package struct FeedBookmarks: Sendable {
         // A malformed checkpoint counts as none, because the position may suffice.
         let checkpoint: Checkpoint? = bookmark.checkpoint.flatMap { try? Checkpoint(decoding: $0) }
         let wasIssuedHere: Bool = checkpoint?.isIssuedBy(store.identity.certificate.node) ?? false
-        let validity = try validity(of: bookmark.position, in: epoch, wasIssuedHere: wasIssuedHere)
+        var validity = try validity(of: bookmark.position, in: epoch, wasIssuedHere: wasIssuedHere)
+        if store.horizons(past: bookmark.position).keys.contains(where: isFollowed) {
+            validity = .invalidated
+        }
         if validity == .valid { return ConsumerStart(at: bookmark.position) }
         if validity != .invalidated, let checkpoint,
-            let start = try resume(
+            var start = try resume(
                 checkpoint, from: wasIssuedHere ? bookmark.position : nil, isFollowed)
         {
+            if wasIssuedHere { return start }
+            let left: FeedPosition = bookmark.position.earlier(by: ConsumerStart.resendWindow)
+            start.mayMissExpiries = try store.read { try $0.hasPurgeLists(after: left, isFollowed) }
             return start
         }
         // The consumer reloads, and a cached page must not give it the same expired bookmark.

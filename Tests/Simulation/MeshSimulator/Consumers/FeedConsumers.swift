@@ -62,7 +62,7 @@ final class FeedConsumers {
         if consumer.epoch != store.reader.epoch || isReconnecting {
             consumer.isConnected = true
             let resumed: FeedPosition? =
-                consumer.epoch.isEmpty
+                consumer.epoch.isEmpty || !store.reader.horizons(past: consumer.position).isEmpty
                 ? nil : try store.reader.resume(consumer.position, of: consumer.epoch)
             consumer.epoch = store.reader.epoch
             consumer.position = resumed ?? store.reader.lastPosition

@@ -59,8 +59,12 @@ def put_all(server, namespace, keys, value=1, site=None):
 
 
 def check_expiry_after_an_absence(case, mesh, server):
-    """Both feeds resume at a central server that has purged the last entry that they sent."""
+    """Both feeds resume at a central server that has purged their last entry, and erased a key elsewhere."""
     mesh.namespace(server, "visits", "log")
+    mesh.namespace(server, "guests", "log")
+    put_all(server, "guests", ["ann", "bob"])
+    guests = Consumer(namespaces=["guests"])
+    case.assertEqual(len(guests.read(server)), 2)
     put_all(server, "visits", "a")
     put_all(server, "visits", "b")
     consumer = Consumer(namespaces=["visits"])
@@ -69,6 +73,10 @@ def check_expiry_after_an_absence(case, mesh, server):
     put_all(server, "visits", "c")
     server.ctl("namespace", "set", "visits", "--retain=1s", f"--keys={mesh.keys}")
     eventually(lambda: server.http("GET", RECORDS + "visits").json()["records"] == [], "the expiry")
+    server.ctl("erase", "guests", "ann", "--yes", "--wait=60", f"--keys={mesh.keys}")
+    with case.subTest("the erased scope"):
+        (page,) = map(json.loads, server.http("POST", "/v1/changes", guests.body(follow=False)).body.splitlines())
+        case.assertEqual((page["events"], page.get("missed_removals")), ([], ["guests@all"]))
     with case.subTest("POST"):
         case.assertEqual(summary(consumer.read(server)), [("expiry", key, None) for key in "abc"])
         case.assertEqual(consumer.read(server), [])

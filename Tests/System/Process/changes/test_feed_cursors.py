@@ -2,11 +2,13 @@
 """Where a consumer of the change feed resumes."""
 
 import json
+import os
 import re
 import shutil
 
 import pytest
 from harness import eventually, old_programs
+from harness.clock import FAKETIME, start_with_clock_file
 
 from ..tooling.node import problem
 from .test_feed import Consumer, lines
@@ -133,3 +135,26 @@ def test_a_rolled_back_disk_refuses_the_cursors_that_it_lost(sandbox, centre):
     create(centre, *(f"menu/new/{n}" for n in range(30)))
     assert problem(centre.get(f"{FEED}&since={lost}")) == (410, "cursor_gone")
     assert set(keys(centre, f"&since={kept}")) >= {f"new/{n}" for n in range(30)}
+
+
+@pytest.mark.skipif(FAKETIME is None, reason="needs libfaketime")
+def test_a_clock_that_steps_back_costs_no_checkpoint_and_no_index(sandbox, centre):
+    clock = sandbox.path / "clock"
+    clock.write_text("+0")
+    centre.stop()
+    start_with_clock_file(centre, clock)
+    create(centre, "menu/before")
+    centre.wait_for_index("/v1/query/menu")
+    before = checkpoint(centre)
+
+    def has_new_epoch():
+        assert centre.put("menu/after").status < 300
+        return checkpoint(centre).split("-")[0] != before.split("-")[0]
+
+    with (centre.data / "index.sqlite").open("rb") as index:
+        clock.with_suffix(".new").write_text("-60")
+        clock.with_suffix(".new").rename(clock)
+        eventually(has_new_epoch, "the server to notice the step")
+        assert keys(centre, f"&since={before}") == ["after"]
+        assert sorted(centre.keys("/v1/query/menu")) == ["after", "before"]
+        assert os.fstat(index.fileno()).st_nlink == 1, "the index was deleted"

@@ -296,7 +296,7 @@ class Removals(Fixture):
         feed = Stream(self, self.server, "/v1/changes?namespace=stock&since=now")
         self.server.ctl("erase", "items", "b", "--site=hq", "--yes", "--wait=60", keys)
         live.expect()
-        # The erasure has rebuilt the index, and has moved the horizon past the idle feed.
+        # The erasure has rebuilt the index, and has left the idle feed of another namespace alone.
         self.write("PUT", "items/c", {"n": 1})
         live.expect("c")
         self.write("POST", "stock/k/increment", {"by": 1})
