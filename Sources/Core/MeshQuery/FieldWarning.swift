@@ -12,6 +12,7 @@ package struct FieldWarning: Hashable, Sendable {
         case ambiguousNumber = "ambiguous_number"
         case ambiguousName = "ambiguous_name"
         case duplicateKey = "duplicate_key"
+        case indexStale = "index_stale"
     }
 
     package let code: Code

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import Glibc
 public import MeshAPI
-internal import MeshBasics
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
@@ -32,8 +30,7 @@ public struct MeshError: Error, CustomStringConvertible {
         switch error {
         case let error as MeshError: self = error
         case let error as StoreError: self.init(error.code, error.description)
-        case let error as SystemError where error.code == ENOSPC || error.code == EDQUOT:
-            self.init(.diskFull, StoreError.diskFull.description)
+        case _ where StoreError(error) == .diskFull: self.init(StoreError.diskFull)
         case let problem as Problem:
             self.init(ErrorCode(rawValue: problem.code) ?? .internalError, problem.detail)
         case let error as KeyError: self.init(.badKey, "\(error)")

@@ -115,6 +115,7 @@ struct ServerProcess {
         } whileLocked: { lock in
             await LockedAPIServer(lock: lock, configuration: configuration, logger: logger).run()
         }
+        ChecksumVFS.register()  // The query index is in SQLite, whatever the store is.
         let node = try await settings.store.open(
             settings.mesh, api: settings.api, key: key, logger: logger)
         let api = APIServer(node: node, configuration: configuration, logger: logger)

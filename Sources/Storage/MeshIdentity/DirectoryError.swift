@@ -9,8 +9,11 @@ package enum DirectoryError: Error, Hashable, CustomStringConvertible {
     /// A file is missing, corrupt, unwritable or readable by others.
     case unusable(String)
 
-    /// The problem, followed by the cause in `errno`.
-    static func system(_ problem: String) -> DirectoryError { .unusable("\(SystemError(problem))") }
+    /// The problem, followed by the cause in `errno`. A full disk makes no directory unusable.
+    static func system(_ problem: String) -> any Error {
+        let error = SystemError(problem)
+        return error.isOutOfSpace ? error : DirectoryError.unusable("\(error)")
+    }
 
     package var description: String {
         switch self {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import Glibc
+internal import MeshBasics
 
 /// Tests whether a data directory accepts writes. Each test blocks for as long as the disk does.
 ///
@@ -66,7 +67,7 @@ package final class DiskProbe: Sendable {
 
     private static func failure() -> Result {
         switch errno {
-        case ENOSPC, EDQUOT: .accepted
+        case let code where SystemError.meansNoSpace(code): .accepted
         case EMFILE, ENFILE, ENOMEM, EINTR, EACCES, ENOENT: .inconclusive
         case let code: .refused(String(cString: strerror(code)))
         }

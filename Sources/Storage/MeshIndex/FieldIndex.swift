@@ -7,8 +7,9 @@ package import MeshStore
 ///
 /// `IndexFollower` derives the index from the store's change feed, so it can always be rebuilt. A
 /// namespace is indexed when it is first queried. A query waits until the namespaces that it reads
-/// have caught up, so its result includes every write that this server has acknowledged. The index
-/// yields only keys; the values come from the store, which verifies them.
+/// have caught up, so its result includes every write that this server has acknowledged, or
+/// warns that the disk is full. The index yields only keys; the values come from the store, which
+/// verifies them.
 package final class FieldIndex: Sendable {
     let store: StoreReader
     package let follower: IndexFollower

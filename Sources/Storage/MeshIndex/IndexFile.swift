@@ -33,7 +33,7 @@ struct IndexFile {
     /// Opens the database, and replaces it with an empty one if it is corrupt or outdated.
     static func open(at path: String?, of store: any IndexSource) throws -> IndexFile {
         do { return try load(path, store) } catch {
-            guard let path, !isOutage(error) else { throw error }
+            guard let path, !isOutage(error), StoreError(error) != .diskFull else { throw error }
             delete(at: path)
             var file: IndexFile = try load(path, store)
             file.discarded = (error as? Outdated)?.namespaces ?? []
@@ -45,9 +45,9 @@ struct IndexFile {
         for suffix in ["", "-wal", "-shm"] { unlink(path + suffix) }
     }
 
-    static func drop(_ whereClause: String, _ db: Database) throws {
-        for (_, tables) in try catalogue(whereClause, db) { try tables.drop(db) }
-        try db.execute(sql: "DELETE FROM namespace \(whereClause)")
+    static func drop(_ whereClause: String, _ values: [SQLValue] = [], in db: Database) throws {
+        for (_, tables) in try catalogue(whereClause, values, in: db) { try tables.drop(db) }
+        try db.run("DELETE FROM namespace \(whereClause)", list: values)
     }
 
     private static func load(_ path: String?, _ store: any IndexSource) throws -> IndexFile {
@@ -62,6 +62,8 @@ struct IndexFile {
         let database = try DatabasePool(
             path: path ?? Database.inMemory, readerCount: path == nil ? 0 : QuerySlots.count,
             options: options)
+        // With a reader, closing leaves the log's files, which a full disk could not create again.
+        try database.withReader { _ in }
         return try database.write { db in
             if try db.integer("PRAGMA user_version") != format {
                 guard try !db.tableExists("namespace") else { throw try outdated(db) }
@@ -73,10 +75,10 @@ struct IndexFile {
                 throw try outdated(db)
             }
             // Drop the tables that were still being filled when the process ended.
-            try drop("WHERE whole = 0", db)
+            try drop("WHERE whole = 0", in: db)
             return IndexFile(
                 database: database, position: position,
-                indexes: try catalogue("WHERE whole = 1", db))
+                indexes: try catalogue("WHERE whole = 1", [], in: db))
         }
     }
 
@@ -84,11 +86,11 @@ struct IndexFile {
         Outdated(namespaces: try db.rows("SELECT name FROM namespace") { row in row["name"].text })
     }
 
-    private static func catalogue(_ whereClause: String, _ db: Database) throws
-        -> [(namespace: String, tables: IndexTables)]
+    private static func catalogue(_ whereClause: String, _ values: [SQLValue], in db: Database)
+        throws -> [(namespace: String, tables: IndexTables)]
     {
-        try db.rows("SELECT name, number, definition, audience FROM namespace \(whereClause)") {
-            row in
+        let sql: String = "SELECT name, number, definition, audience FROM namespace \(whereClause)"
+        return try db.rows(sql, list: values) { row in
             let definition = try IndexDefinition(decoding: row["definition"].bytes)
             let tables = IndexTables(
                 number: row["number"].int, definition, audience: row["audience"].text)

@@ -29,6 +29,8 @@ package final class IndexFollower: Sendable {
         var isComplete: Bool
         var position: FeedPosition
         var count: Int = 0
+        /// Whether an update has failed for lack of space, and the index has not caught up since.
+        var isStale: Bool = false
         let composites: CompositeIndexes = CompositeIndexes()
         /// This opens when the tables become complete or are dropped.
         let buildEnded: Latch = Latch()
@@ -121,6 +123,7 @@ package final class IndexFollower: Sendable {
                 return slice.positions.values.min() ?? .beginning
             }
         } catch {
+            if StoreError(error) == .diskFull { setStale(true, namespace) }
             guard error is IndexFile.Outdated || isCorruption(error) else { throw error }
             deleteDatabase()
             return nil
@@ -129,7 +132,23 @@ package final class IndexFollower: Sendable {
         state.withLock { state in
             for (name, position) in slice.positions { state.indexes[name]?.position = position }
         }
+        if slice.isExhausted { setStale(false, namespace) }
         return slice.isExhausted ? nil : slice.positions[namespace]
+    }
+
+    /// Live results are computed again, because their warning changes.
+    private func setStale(_ isStale: Bool, _ namespace: String) {
+        guard index(of: namespace)?.isStale != isStale else { return }
+        state.withLock { $0.indexes[namespace]?.isStale = isStale }
+        observer?.indexReplaced(namespace)
+    }
+
+    /// Call before reading the indexes, which can only be newer than the result says.
+    func staleWarnings(for namespaces: [String]) -> [FieldWarning] {
+        namespaces.filter { index(of: $0)?.isStale == true }.map { name in
+            let text: String = "the disk is full, so the index of \(name) lacks recent writes"
+            return FieldWarning(.indexStale, field: "", message: text)
+        }
     }
 
     /// Moves each index past other namespaces' changes without I/O, and returns the positions.
@@ -176,8 +195,7 @@ package final class IndexFollower: Sendable {
         try followEpoch()
         let database: DatabasePool = try open()
         let namespace: String = spec.namespace
-        let known: IndexTables? = tables(serving: namespace)
-        if spec.matches(known) { return }
+        if spec.matches(tables(serving: namespace)) { return }
         // The feed covers the scopes that appear after this position.
         let position: FeedPosition = store.lastPosition
         if namespaces.isEmpty {
@@ -189,9 +207,10 @@ package final class IndexFollower: Sendable {
             $0.namespace == namespace && IndexTables.audience(of: $0) == spec.audience
         }
         let tables: IndexTables = try database.write { db in
-            try known?.drop(db)
+            // A build that failed on a full disk may have left tables too.
+            try IndexFile.drop("WHERE name = ?", [.text(namespace)], in: db)
             try db.run(
-                "INSERT OR REPLACE INTO namespace VALUES(NULL, ?, ?, ?, 0)", .text(namespace),
+                "INSERT INTO namespace VALUES(NULL, ?, ?, ?, 0)", .text(namespace),
                 .bytes(spec.definition.encoded), .text(spec.audience))
             let tables = IndexTables(
                 number: db.lastInsertedRowID, spec.definition, audience: spec.audience)

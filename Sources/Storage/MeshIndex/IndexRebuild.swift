@@ -66,7 +66,7 @@ package struct IndexRebuild {
     private func create(like old: IndexTables, _ database: DatabasePool) throws -> IndexTables {
         try database.write { db in
             // An outage may have interrupted an earlier rebuild.
-            try IndexFile.drop("WHERE name LIKE '% rebuild%'", db)
+            try IndexFile.drop("WHERE name LIKE '% rebuild%'", in: db)
             try db.run(
                 "INSERT INTO namespace VALUES(NULL, ?, ?, ?, 0)", .text(spareName),
                 .bytes(old.definition.encoded), .text(old.audience))

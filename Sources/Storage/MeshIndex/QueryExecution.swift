@@ -140,10 +140,12 @@ extension FieldIndex {
         if let join = query.join {
             joinSpec = try await updates.prepare(join.namespace, timeout: timeout)
         }
+        let staleness: [FieldWarning] = follower.staleWarnings(for: query.namespaces)
         return try await read(spec) { [follower, store, joinSpec] index, db, meter in
             let joined: IndexTables? = try joinSpec.map(follower.completeIndex)?.index.tables
             let run = try QueryRun(query, index.tables, joined: joined, db: db, store: store)
-            let result: ResultPage = try run.execute(meter)
+            var result: ResultPage = try run.execute(meter)
+            result.warnings += staleness
             // Build a composite index once queries have wasted enough work for lack of it.
             if let key: IndexKey = result.indexUse.flatMap(index.composites.note) {
                 follower.build(key, in: query.namespace, for: index.composites)

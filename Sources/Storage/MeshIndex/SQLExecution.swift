@@ -62,8 +62,9 @@ extension FieldIndex {
                 )
             }
             let tables = try specs.mapValues { try follower.completeIndex($0).index.tables }
+            var warnings: [FieldWarning] = follower.staleWarnings(for: specs.keys.sorted())
             let sandbox = try SQLSandbox.open(path, tables, for: call)
-            var warnings: [FieldWarning] = try sandbox.run(call, into: &sink, admit: admit)
+            warnings += try sandbox.run(call, into: &sink, admit: admit)
             warnings += call.arguments.compactMap { FieldWarning(aboutOperand: $0) }
             for (namespace, spec) in specs.sorted(by: { $0.key < $1.key }) {
                 if sandbox.computesTotal, sandbox.namespacesRead.contains(namespace) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshBasics
 package import MeshCore
 internal import MeshIdentity
 package import MeshRules
@@ -35,10 +36,12 @@ package enum StoreError: Error, Hashable {
 }
 
 extension StoreError {
-    /// Converts any error. Adapters translate the errors of their database before throwing.
+    /// Converts any error, and decides for every file whether it means a full disk. Adapters
+    /// translate the other errors of their database before throwing.
     package init(_ error: any Error) {
         switch error {
         case let error as StoreError: self = error
+        case let error as any FileFailure where error.isOutOfSpace: self = .diskFull
         case DirectoryError.inUse(let pid): self = .inUse(pid: pid)
         case DirectoryError.unusable(let reason): self = .unusable(reason)
         default: self = .database(code: 1, message: "\(error)")

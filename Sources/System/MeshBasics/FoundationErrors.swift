@@ -20,7 +20,7 @@ package func withCocoaErrors<Value>(writing: Bool, _ body: () throws -> Value) t
             switch cause.code {
             case .ENOENT: writing ? .fileNoSuchFile : .fileReadNoSuchFile
             case .EPERM, .EACCES: writing ? .fileWriteNoPermission : .fileReadNoPermission
-            case .ENOSPC, .EDQUOT: .fileWriteOutOfSpace
+            case _ where error.isOutOfSpace: .fileWriteOutOfSpace
             default: writing ? .fileWriteUnknown : .fileReadUnknown
             }
         throw CocoaError(code, userInfo: ["NSFilePath": error.subject, "NSUnderlyingError": cause])

@@ -6,8 +6,13 @@
     internal import Glibc
 #endif
 
+/// An error of a file, which may have been caused by a full disk or an exceeded quota.
+package protocol FileFailure: Error {
+    var isOutOfSpace: Bool { get }
+}
+
 /// A failed system call.
-package struct SystemError: Error, CustomStringConvertible {
+package struct SystemError: FileFailure, CustomStringConvertible {
     /// The file or program that the call was about.
     package let subject: String
     package let code: Int32
@@ -17,7 +22,10 @@ package struct SystemError: Error, CustomStringConvertible {
         self.subject = subject
     }
 
+    package static func meansNoSpace(_ code: Int32) -> Bool { code == ENOSPC || code == EDQUOT }
+
     package var cause: String { String(cString: strerror(code)) }
     package var isMissingFile: Bool { code == ENOENT }
+    package var isOutOfSpace: Bool { Self.meansNoSpace(code) }
     package var description: String { "\(subject): \(cause)" }
 }

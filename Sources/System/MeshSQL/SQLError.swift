@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CSQLite
+internal import MeshBasics
 
 /// A failure that SQLite reported.
 public struct SQLError: Error, Equatable, CustomStringConvertible {
@@ -17,4 +18,8 @@ public struct SQLError: Error, Equatable, CustomStringConvertible {
 
     /// The code and the message.
     public var description: String { "SQLite error \(code): \(message)" }
+}
+
+extension SQLError: FileFailure {
+    package var isOutOfSpace: Bool { primaryCode == SQLITE_FULL }
 }

@@ -2,6 +2,7 @@
 
 internal import FoundationEssentials
 internal import MeshAPI
+internal import MeshBasics
 package import MeshContent
 internal import MeshContentStore
 package import MeshCore
@@ -223,9 +224,10 @@ package struct ContentService: Sendable {
                 case .stored: break
                 case .corrupt(let cause): throw reject(cause, from: sender)
                 case .unwritable:
+                    let cause = SystemError("a release's file")
                     let name: String = layout.describe(chunk: index)
                     let failure = MeshError(
-                        .releaseRefused,
+                        cause.isOutOfSpace ? .diskFull : .releaseRefused,
                         "could not write \(name); check the server's disk and its free space")
                     queue.store.report(operation: "store an uploaded chunk", error: failure)
                     throw failure

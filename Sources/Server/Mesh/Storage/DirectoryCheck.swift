@@ -2,6 +2,7 @@
 
 internal import FoundationEssentials
 internal import Glibc
+internal import MeshBasics
 internal import MeshCrypto
 package import MeshStore
 
@@ -47,7 +48,7 @@ package enum DirectoryCheck {
         guard mkdtemp(&name) != nil else {
             let code: CInt = errno
             if code == ENOENT, access(directory, F_OK) == 0 { return EPERM }
-            return code == ENOSPC || code == EDQUOT ? nil : code
+            return SystemError.meansNoSpace(code) ? nil : code
         }
         rmdir(name)
         return nil

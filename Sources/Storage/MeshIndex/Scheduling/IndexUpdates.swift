@@ -16,7 +16,8 @@ package struct IndexUpdates: Sendable {
 
     init(of follower: IndexFollower) { self.follower = follower }
 
-    /// Makes a namespace's index complete and current, waiting up to `timeout` for a build.
+    /// Makes a namespace's index complete, and current unless the disk is full. It waits up to
+    /// `timeout` for a build.
     func prepare(_ namespace: String, timeout: Duration = .seconds(1)) async throws -> IndexSpec {
         let spec = try IndexSpec(of: namespace, in: follower.store)
         // Catching up discards an index that the feed cannot continue. The second pass rebuilds it.
@@ -26,7 +27,9 @@ package struct IndexUpdates: Sendable {
                 await index.buildEnded.wait(for: timeout)
                 _ = try follower.completeIndex(spec)
             }
-            try await catchUp(namespace)
+            do { try await catchUp(namespace) } catch  where StoreError(error) == .diskFull {
+                // The index is now marked as stale, and the result will say so.
+            }
             if follower.index(of: namespace)?.isComplete == true { break }
         }
         _ = try follower.completeIndex(spec)

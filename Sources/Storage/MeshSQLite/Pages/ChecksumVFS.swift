@@ -9,7 +9,7 @@ internal import Synchronization
 ///
 /// Row checksums do not protect indexes. One flipped bit in an index can hide many rows, and a
 /// server that misses its own record would reuse its sequence number. `WALFrames` verifies the
-/// write-ahead log. Files without a `PageMonitor` pass through unchanged.
+/// write-ahead log. Files without a `PageMonitor` get no checksums. `FullDisk` applies to all.
 ///
 /// Source: sqlite.org, "The OS Interface or VFS"; "The Checksum VFS Shim" is similar.
 package enum ChecksumVFS {
@@ -34,9 +34,12 @@ package enum ChecksumVFS {
         fullPath(path).flatMap(PageMonitor.find) != nil
     }
 
+    /// Makes this the default VFS of later connections.
+    package static func register() { _ = isRegistered }
+
     /// Replaces the underlying VFS, for example with a simulated disk.
     package static func install(over name: String) {
-        _ = isRegistered  // The first access registers this VFS.
+        register()
         baseName.withLock { $0 = name }
     }
 
@@ -112,7 +115,12 @@ private func open(
     _ vfs: UnsafeMutablePointer<sqlite3_vfs>?, _ name: UnsafePointer<CChar>?,
     file: UnsafeMutablePointer<sqlite3_file>?, flags: Int32, out: UnsafeMutablePointer<Int32>?
 ) -> Int32 {
-    guard let file, let baseVFS else { return SQLITE_CANTOPEN }
+    guard let file, var baseVFS else { return SQLITE_CANTOPEN }
+    // Temporary and simulated files have no path on a disk.
+    let path: UnsafePointer<CChar>? = ChecksumVFS.baseName.withLock { $0 == "unix" } ? name : nil
+    if let path, flags & SQLITE_OPEN_MAIN_DB != 0, flags & SQLITE_OPEN_READWRITE != 0 {
+        baseVFS = FullDisk.exclusiveVFS(for: String(cString: path)) ?? baseVFS
+    }
     file.pointee.pMethods = nil
     let memory = UnsafeMutableRawPointer.allocate(
         byteCount: Int(baseVFS.pointee.szOsFile), alignment: 16)
@@ -122,7 +130,8 @@ private func open(
     guard code == SQLITE_OK else {
         if inner.pointee.pMethods != nil { _ = inner.pointee.pMethods.pointee.xClose?(inner) }
         memory.deallocate()
-        return code
+        guard let path, flags & SQLITE_OPEN_CREATE != 0 else { return code }
+        return FullDisk.preventsCreation(of: path) ? SQLITE_FULL : code
     }
     let wrapper = PageFile(
         inner, memory, kind: kind(name, flags), isReadOnly: flags & SQLITE_OPEN_READONLY != 0)
@@ -224,9 +233,11 @@ private func setLockMethods(_ methods: UnsafeMutablePointer<sqlite3_io_methods>)
             out?.pointee = file.walIndex.region(Int(index), size: Int(size))
             return SQLITE_OK
         }
-        let code: Int32? = file.forward { $0.xShmMap?($1, index, size, extends, out) }
+        let code: Int32 = FullDisk.detecting {
+            file.forward { $0.xShmMap?($1, index, size, extends, out) }
+        }
         if index == 0, code == SQLITE_OK { file.walIndex.header = UnsafeRawPointer(out?.pointee) }
-        return code ?? SQLITE_IOERR
+        return code
     }
     methods.pointee.xShmLock = { file, offset, count, flags in
         guard let file = pageFile(file) else { return SQLITE_IOERR }

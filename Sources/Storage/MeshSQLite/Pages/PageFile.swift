@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CSQLite
-internal import Glibc
 internal import MeshStore
 
 /// An open file of `ChecksumVFS`, which wraps a file of the underlying VFS.
@@ -122,10 +121,7 @@ final class PageFile {
         guard walIndex.header != nil else { return SQLITE_OK }
         return forwardWrite { methods, file in
             var address: UnsafeMutableRawPointer?
-            errno = 0
-            let code = methods.xShmMap?(file, Int32(region), WALIndex.regionByteCount, 1, &address)
-            // SQLite reports a lack of space for this file as an I/O error.
-            return code != SQLITE_OK && (errno == ENOSPC || errno == EDQUOT) ? SQLITE_FULL : code
+            return methods.xShmMap?(file, Int32(region), WALIndex.regionByteCount, 1, &address)
         }
     }
 
@@ -136,9 +132,11 @@ final class PageFile {
         return code == SQLITE_OK ? forwardWrite({ $0.xTruncate?($1, size) }) : code
     }
 
+    /// A failed sync is never reported as a full disk, because its commit may still take effect.
     func sync(flags: Int32) -> Int32 {
         let code: Int32 = flush()
-        return code == SQLITE_OK ? forwardWrite({ $0.xSync?($1, flags) }) : code
+        if code != SQLITE_OK { return code }
+        return countingWrite { forward { $0.xSync?($1, flags) } ?? SQLITE_IOERR }
     }
 
     private func flush(_ range: Range<Int64> = 0..<Int64.max) -> Int32 {
@@ -151,8 +149,11 @@ final class PageFile {
     private func forwardWrite(
         _ call: (sqlite3_io_methods, UnsafeMutablePointer<sqlite3_file>) -> Int32?
     ) -> Int32 {
-        guard let diskActivity else { return forward(call) ?? SQLITE_IOERR }
-        return diskActivity.writing { forward(call) } ?? SQLITE_IOERR
+        countingWrite { FullDisk.detecting { forward(call) } }
+    }
+
+    private func countingWrite(_ call: () -> Int32) -> Int32 {
+        diskActivity?.writing(call) ?? call()
     }
 
     /// Lets running backups copy the old bytes first (copy-on-write).

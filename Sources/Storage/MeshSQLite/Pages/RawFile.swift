@@ -2,6 +2,7 @@
 
 internal import CStatx
 internal import Glibc
+internal import MeshBasics
 package import MeshStore
 
 /// A file opened for inspection without SQLite.
@@ -68,7 +69,8 @@ final class LocalFile: RawFile {
 extension StoreError {
     /// The failure of the last system call.
     static func system(_ verb: String, _ path: String) -> StoreError {
-        .unusable("cannot \(verb) \(path): \(String(cString: strerror(errno)))")
+        let error = SystemError(path)
+        return error.isOutOfSpace ? .diskFull : .unusable("cannot \(verb) \(error)")
     }
 }
 

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import CSQLite
 internal import Glibc
 internal import MeshStore
 
@@ -36,14 +35,7 @@ struct Ballast {
     /// Runs `open`. While it fails for lack of space, releases a piece and retries.
     func opening<T>(_ open: () throws -> T) throws -> T {
         do { return try open() } catch {
-            let isFull =
-                switch StoreError(translating: error) {
-                case .diskFull: true
-                // SQLITE_IOERR_SHMSIZE: the index of the write-ahead log could not be created.
-                case .database(let code, _): code == SQLITE_IOERR | 19 << 8
-                default: false
-                }
-            guard isFull, releasePiece() else { throw error }
+            guard StoreError(error) == .diskFull, releasePiece() else { throw error }
             return try opening(open)
         }
     }

@@ -56,14 +56,13 @@ extension StoreError {
         guard case .database(let code, let message) = self, code & 0xff == SQLITE_CANTOPEN else {
             return self
         }
-        return .unavailable("\(message); descriptors or inodes may have run out")
+        return .unavailable("\(message); descriptors may have run out")
     }
 
     init(translating error: any Error) {
-        switch error {
-        case let error as SQLError where error.primaryCode == SQLITE_FULL: self = .diskFull
-        case let error as SQLError: self = .database(code: error.code, message: error.message)
-        default: self.init(error)
+        self.init(error)
+        if self != .diskFull, let error = error as? SQLError {
+            self = .database(code: error.code, message: error.message)
         }
     }
 }
