@@ -30,6 +30,8 @@ public struct NamespaceView: Codable, Sendable {
     public var dropped: Bool?
     /// At a central server: what holds up the removal of records.
     public var obstacle: String?
+    /// The estimated daily growth on this server that a retention period would end; nil if none.
+    public var unlimitedBytesPerDay: Int?
     /// The other signed policies that no later one replaces, in hexadecimal; nil if there are none.
     public var concurrent: [String]?
 
@@ -55,6 +57,8 @@ public struct NamespacesView: Codable, Sendable {
     public var v = meshAPIVersion
     /// Sorted by name.
     public var namespaces: [NamespaceView]
+    /// Only `meshctl namespace show` sets this: the scopes of its namespace, the largest first.
+    public var scopes: [ScopesView.Entry]?
 
     /// Creates a list.
     public init(namespaces: [NamespaceView]) { self.namespaces = namespaces }

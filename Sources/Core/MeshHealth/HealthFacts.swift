@@ -103,6 +103,7 @@ package struct HealthFacts: Sendable {
 
     package var dataDirectory = ""
     package var isDiskFull = false
+    package var diskForecast: DiskForecast?
     /// Corrupt records that a peer may still supply.
     package var corruptRecords = 0
     /// A warning for each rebuild of a corrupt database that is unfinished or has lost writes.

@@ -42,6 +42,7 @@ extension HealthIssue {
         case contentFailed = "content_failed"
         case diskFull = "disk_full"
         case diskLow = "disk_low"
+        case diskFilling = "disk_filling"
         case diskStalled = "disk_stalled"
         case diskReadOnly = "disk_read_only"
         case noDescriptors = "no_descriptors"
@@ -102,13 +103,13 @@ extension HealthIssue.Code {
     package static let furtherMetrics: [Self] = [
         .lineDown, .urlFailing, .requestsRefused, .requestsSlow, .restarting, .tokenExpiring,
         .publicCertificateExpiring, .publicCertificateUnusable, .settingsInvalid,
-        .settingsNotApplied, .contentBehind, .contentFailed, .revoked, .dataRejected,
+        .settingsNotApplied, .contentBehind, .contentFailed, .diskFilling, .revoked, .dataRejected,
     ]
 
     var kind: Kind {
         switch self {
         case .unsent, .behind, .centreUnreachable, .noPeers, .contentBehind: .stall
-        case .lineDown, .notJoined: .warning
+        case .lineDown, .notJoined, .diskFilling: .warning
         case .away, .siteVacant, .locked: .outage
         case .suspect, .silent, .syncPending, .lagUnknown, .notObserved: .uncertainty
         default: .fault
@@ -123,9 +124,9 @@ extension HealthIssue.Code {
         case .centreUnreachable, .noPeers, .seedSilent, .away, .suspect, .linkBlocked,
             .neighbourUnreachable, .siteVacant, .notObserved: .link
         case .contentBehind, .contentFailed: .content
-        case .diskFull, .diskLow, .diskStalled, .diskReadOnly, .noDescriptors, .damaged,
-            .databaseRebuilt, .localStateCorrupt, .expiryFailed, .fileMissing, .standbyMissing:
-            .disk
+        case .diskFull, .diskLow, .diskFilling, .diskStalled, .diskReadOnly, .noDescriptors,
+            .damaged, .databaseRebuilt, .localStateCorrupt, .expiryFailed, .fileMissing,
+            .standbyMissing: .disk
         case .backupOverdue: .backup
         case .clockWrong: .clock
         case .certificateExpiring, .certificateExpired: .certificate

@@ -42,6 +42,7 @@ struct LocalRules: Sendable {
             // A failed disk explains whatever clients experience.
             canWrite ? facts.clients.issues(of: name, at: facts.now) : [],
             lineIssues, facts.services.flatMap { $0.issues(of: name) },
+            canWrite ? [facts.diskForecast?.issue(of: name)].compactMap { $0 } : [],
         ]
         let knowsNewestRelease = canWrite && centreUnreachableIssue(includingSuspect: false) == nil
         var status: ObservedServer = facts.thisServer.status

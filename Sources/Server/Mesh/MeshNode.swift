@@ -59,7 +59,7 @@ public final class MeshNode: Sendable {
         files = FileService(writer: fileWriter, reader: records.reader, store: store.reader)
         changes = ChangeService(store: store.reader, hub: parts.changeHub, clock: clock)
         queries = QueryService(writer: store.writer, queryEngine: parts.queryEngine)
-        namespaces = Namespaces(writer: store.writer, shards: shards)
+        namespaces = Namespaces(writer: store.writer, shards: shards, growth: parts.growth)
         trust = TrustService(
             tokens: TokenRegistry(writer: store.writer, clock: clock),
             pairings: PairingService(writer: store.writer, clock: clock),

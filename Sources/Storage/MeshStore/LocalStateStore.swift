@@ -32,6 +32,8 @@ package enum LocalStateKind: String, CaseIterable, Sendable {
     case copy
     /// What another site held when it wrote the bundle that was last imported here.
     case bundle
+    /// The daily sizes of a scope or of the disk.
+    case growth
     /// How far the rights of a scope's counters are spread over its site.
     case spread
 }

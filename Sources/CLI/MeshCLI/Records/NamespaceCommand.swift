@@ -59,7 +59,10 @@ struct NamespaceCommand: AsyncParsableCommand {
     struct ListAll: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "list", abstract: "List the namespaces.",
-            discussion: "With -o wide, it also lists the policies that were replaced.")
+            discussion: """
+                A terminal also shows each namespace's estimated size and growth. With -o wide, it also \
+                lists the policies that were replaced.
+                """)
 
         @OptionGroup var output: Output
         @OptionGroup var connection: Connection
@@ -67,7 +70,12 @@ struct NamespaceCommand: AsyncParsableCommand {
         func run() async throws {
             let client = try connection.client()
             try await output.show {
-                try NamespaceCommand.show(try await client.namespaces(), output)
+                let view: NamespacesView = try await client.namespaces()
+                var sizes: [String: NamespaceSizes] = [:]
+                for name in Set(view.namespaces.map(\.name)) where output.showsSizes {
+                    sizes[name] = try await NamespaceSizes(of: name, client)
+                }
+                try NamespaceCommand.show(view, sizes: sizes, output)
                 return .success
             }
         }
@@ -75,7 +83,7 @@ struct NamespaceCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "show", abstract: "Show the policy of one namespace.")
+            commandName: "show", abstract: "Show a namespace's policy, and its size by site.")
 
         @OptionGroup var output: Output
         @Argument(help: "The namespace.") var name: String
@@ -84,13 +92,20 @@ struct NamespaceCommand: AsyncParsableCommand {
         func run() async throws { try await output.repeating(show) }
 
         private func show() async throws {
-            var view = try await connection.client().namespaces()
+            let client = try connection.client()
+            var view = try await client.namespaces()
             view.namespaces.removeAll { $0.name != name }
             guard !view.namespaces.isEmpty else {
                 throw Failure(
                     "unknown namespace '\(name)'; list them with 'meshctl namespace list'", code: 4)
             }
-            try NamespaceCommand.show(view, output)
+            guard output.showsSizes || output.output == .json else {
+                return try NamespaceCommand.show(view, sizes: [:], output)
+            }
+            let sizes = try await NamespaceSizes(of: name, client)
+            view.scopes = sizes.scopes
+            try NamespaceCommand.show(view, sizes: [name: sizes], output)
+            sizes.showDetails(output)
         }
     }
 
@@ -100,7 +115,9 @@ struct NamespaceCommand: AsyncParsableCommand {
         }
     }
 
-    static func show(_ view: NamespacesView, _ output: Output) throws {
+    static func show(
+        _ view: NamespacesView, sizes: [String: NamespaceSizes], _ output: Output
+    ) throws {
         let current = view.namespaces.filter { $0.current != false }
         let header = ["NAMESPACE", "AUDIENCE", "WRITERS", "MERGE", "ACK"]
         func row(_ policy: NamespaceView) -> [String] {
@@ -110,16 +127,23 @@ struct NamespaceCommand: AsyncParsableCommand {
             policy.dropped == true ? "dropped" : policy.retain ?? "forever"
         }
         try output.list(view.namespaces, json: view, names: current.map(\.name)) {
-            guard output.output == .wide else {
-                return output.table(header + ["RETAIN"], current.map { row($0) + [retain($0)] })
+            let isWide: Bool = output.output == .wide
+            let rows: [[String]] = (isWide ? view.namespaces : current).map { policy in
+                var cells: [String] = row(policy)
+                if isWide { cells.append(policy.current == false ? "replaced" : "current") }
+                cells.append(retain(policy))
+                return cells + (sizes[policy.name]?.totals ?? [])
             }
-            let rows = view.namespaces.map {
-                row($0) + [$0.current == false ? "replaced" : "current", retain($0)]
-            }
-            output.table(header + ["POLICY", "RETAIN"], rows)
+            let policyHeader: [String] = isWide ? ["POLICY", "RETAIN"] : ["RETAIN"]
+            let sizeHeader: [String] = sizes.isEmpty ? [] : NamespaceSizes.header
+            output.table(header + policyHeader + sizeHeader, rows, optional: ["ACK", "WRITERS"])
         }
         for policy in current {
             if let obstacle = policy.obstacle { Console.report("\(policy.name): \(obstacle)") }
+            guard let rate = policy.unlimitedBytesPerDay else { continue }
+            Console.report(
+                "\(policy.name): grows without a limit, by \(Console.size(rate)) a day on this server; to end that, run: meshctl namespace set \(policy.name) --retain PERIOD --dry-run"
+            )
         }
     }
 }

@@ -22,5 +22,6 @@ struct HealthSources: Sendable {
     let clients: ClientMonitor
     let rejections: RejectionMonitor
     let leases: SiteLeases
+    let growth: GrowthMonitor
     var clock: any NodeClock { fleet.clock }
 }

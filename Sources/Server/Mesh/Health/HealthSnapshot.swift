@@ -96,6 +96,7 @@ struct HealthSnapshot: Sendable {
         facts.rejections = sources.rejections.table
         facts.services = sources.leases.facts
         facts.isDiskFull = store.statistics.isDiskFull.load(ordering: .relaxed)
+        facts.diskForecast = sources.growth.forecast
         facts.corruptRecords = isRepairOver(sources, snapshot) ? 0 : stored.corruptRecords
         facts.rebuildWarnings = sources.recovery.warnings
         facts.localStateFailure = sources.localStateFailure.map { "\($0)" }

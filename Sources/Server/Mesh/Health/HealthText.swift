@@ -165,6 +165,10 @@ struct HealthText {
         return ": \(free >> 20) of \(total >> 20) MiB free"
     }
 
+    var dailyGrowth: String {
+        issue.number(.rate).map { ": its use grows by \(max(1, $0 >> 20)) MiB a day" } ?? ""
+    }
+
     var clockError: String {
         guard let seconds = issue.number(.seconds) else { return "more than two minutes off" }
         return "\(Self.time(seconds)) \(seconds < 0 ? "behind" : "ahead of") its peers"

@@ -31,6 +31,7 @@ final class NodeParts: Sendable {
     let disk: DiskMonitor
     let clients: ClientMonitor
     let rejections: RejectionMonitor
+    let growth: GrowthMonitor
     let content: ContentQueue
     let queryEngine: QueryEngine
     let sources: FleetSources
@@ -70,6 +71,7 @@ final class NodeParts: Sendable {
         ) { [engine] in engine.post(.hostState($0)) }
         clients = ClientMonitor(store: store.reader, disk: disk, directory: directory, clock: clock)
         rejections = RejectionMonitor(logger: logger, clock: clock)
+        growth = GrowthMonitor(store: store.reader, directory: directory, clock: clock)
         content = try ContentQueue(
             writer: store.writer, settings: configuration.content, logger: logger,
             connections: connections, rejections: rejections, clock: clock)
@@ -96,7 +98,7 @@ final class NodeParts: Sendable {
             sources: HealthSources(
                 fleet: sources, monitor: health, recovery: storage.recoveryStatus,
                 localStateFailure: storage.localStateFailure, dataDirectory: directory,
-                clients: clients, rejections: rejections, leases: leases),
+                clients: clients, rejections: rejections, leases: leases, growth: growth),
             readiness: readiness, process: process)
         shards = ShardService(
             store: store.reader, sources: sources,

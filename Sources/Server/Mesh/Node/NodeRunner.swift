@@ -204,6 +204,7 @@ struct NodeRunner: Sendable {
         tasks.addTask { await index.updates.run() }
         tasks.addTask(executorPreference: readers) { await housekeeper.run() }
         tasks.addTask(executorPreference: readers) { await parts.clients.run() }
+        tasks.addTask(executorPreference: readers) { await parts.growth.run() }
         tasks.addTask(executorPreference: readers) { await removal.runRetention() }
         tasks.addTask(executorPreference: readers) { await removal.runErasures(scrubbing: files) }
         tasks.addTask(executorPreference: readers) { await removal.runExpiry() }

@@ -17,6 +17,7 @@ package struct Namespaces: Sendable {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     let shards: ShardService
+    let growth: GrowthMonitor
     /// Makes the check of a policy's predecessors and its write one step.
     private let submissions: AsyncSemaphore = AsyncSemaphore(permits: 1)
 
@@ -30,6 +31,7 @@ package struct Namespaces: Sendable {
                 view.retain = $0.document.retention.period?.description
                 view.dropped = $0.document.retention == .dropped ? true : nil
                 if $0.isCurrent {
+                    view.unlimitedBytesPerDay = growth.unlimitedGrowth(under: $0.document)
                     view.concurrent = concurrentPolicies(with: $0.document)
                     view.obstacle = try RetentionStatus(store: store)
                         .obstacle(in: $0.namespace, isDropped: view.dropped == true)
@@ -109,8 +111,14 @@ package struct Namespaces: Sendable {
         let scopes: [ScopesView.Entry] = try store.scopes()
             .filter { $0.namespace == namespace && !store.fleetConfig.isWithdrawn($0) }
             .map { scope in
-                ScopesView.Entry(
+                var entry = ScopesView.Entry(
                     scope: scope.description, records: try count(in: scope, prefix: prefix))
+                if prefix.isEmpty, entry.records > 0 {
+                    let size = store.attempt("estimate a size") { try growth.size(of: scope) }
+                    entry.bytes = size?.bytes
+                    entry.bytesPerDay = size?.perDay
+                }
+                return entry
             }
         if scopes.isEmpty { _ = try ScopeResolver(store: store).scope(of: namespace, site: nil) }
         return ScopesView(scopes: scopes.filter { $0.records > 0 }.sorted { $0.scope < $1.scope })

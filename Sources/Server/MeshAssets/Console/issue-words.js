@@ -41,6 +41,7 @@ export const WORDS = {
   content_failed: ["bad", "New content failed on %"],
   disk_full: ["bad", "The disk of % is full", "It cannot save anything. Ask support to free some space now."],
   disk_low: ["warn", "The disk of % is nearly full", "Ask support to free some space."],
+  disk_filling: ["warn", "The disk of % will be full in a few weeks", "Keep working, and tell support."],
   disk_stalled: ["bad", "The disk of % does not respond", "It cannot save anything. Call support now."],
   disk_read_only: ["bad", "The disk of % is read-only", "It cannot save anything. Call support now."],
   no_descriptors: ["bad", "% accepts no connections", "Restart it. If this returns, call support."],

@@ -234,6 +234,7 @@ enum FleetSchemas {
                 "retain": .text("How long log entries and tombstones are kept, such as `400d`."),
                 "dropped": .flag("Whether the namespace was dropped."),
                 "obstacle": .text("At a central server: what holds up the removal of records."),
+                "unlimited_bytes_per_day": .count("The growth here that retention would end."),
                 "concurrent": .list(.anyText, "Other signed policies that no later one replaces."),
                 "document": .text("The signed policy, hexadecimal."),
             ]))

@@ -31,9 +31,14 @@ enum ShardSchemas {
     }()
 
     static let scopes: Schema = {
-        let scope: Schema = .object(required: [
-            "scope": .text("Its name."), "records": .count("Its live records and tombstones."),
-        ])
+        let scope: Schema = .object(
+            required: [
+                "scope": .text("Its name."), "records": .count("Its live records and tombstones."),
+            ],
+            optional: [
+                "bytes": .count("Their estimated size on disk. Absent with `prefix`."),
+                "bytes_per_day": .real("How that size changes. Absent while it is unknown."),
+            ])
         return .named(
             "Scopes",
             .versioned(
