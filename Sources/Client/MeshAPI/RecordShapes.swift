@@ -24,8 +24,10 @@ public struct NamespaceView: Codable, Sendable {
     public var current: Bool?
     /// The signed policy in hexadecimal. The format is in the article `PolicyFormat`.
     public var document: String?
-    /// How long log entries and tombstones are kept, such as `400d`; nil for no limit.
+    /// How long log entries, idle counters and tombstones are kept, as in `400d`; nil for no limit.
     public var retain: String?
+    /// Without `retain`: how long the tombstones of expired keys are kept; nil for no limit.
+    public var retainExpired: String?
     /// Whether the namespace was dropped; absent if not.
     public var dropped: Bool?
     /// At a central server: what holds up the removal of records.

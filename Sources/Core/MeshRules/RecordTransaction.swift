@@ -230,7 +230,12 @@ package struct RecordTransaction: Sendable {
                 followUps.enforce(revocations, retiring: retired)
             case .purge(let job):
                 writer.signDrafts(in: &work)
-                if let log = job.apply(in: &work) { followUps.removeIfEmpty(log) }
+                // The next cell would count from 1 again, so a peer that still has the removed one
+                // could take it for an earlier version.
+                if job.removesCell(of: writer.author.current) {
+                    writer.author.ensureNewGeneration(keepingEpoch: true, in: &work)
+                }
+                for log in job.apply(in: &work) { followUps.removeIfEmpty(log) }
             case .fence(let fence):
                 jobResult = .fenced(
                     FenceTable.store(fence, missing: input.missingRecords, in: &work))

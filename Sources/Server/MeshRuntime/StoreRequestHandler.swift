@@ -155,10 +155,11 @@ package struct StoreRequestHandler {
 
     private func purgedScopes() throws -> [Scope] {
         guard store.identity.certificate.ticket.isCentral else { return [] }
-        let withTombstones: [KnownPolicy] = try store.policies.all().filter {
-            $0.document.retention.period != nil && [.register, .fields].contains($0.policy.merge)
+        let needingProofs: [KnownPolicy] = try store.policies.all().filter {
+            $0.document.retention != .dropped && $0.policy.merge != .log
+                && $0.document.mayPurge(at: store.nowMs)
         }
-        let namespaces: Set<String> = Set(withTombstones.map(\.namespace))
+        let namespaces: Set<String> = Set(needingProofs.map(\.namespace))
         return try store.scopes().filter { namespaces.contains($0.namespace) }
     }
 }

@@ -32,6 +32,20 @@ class Purging(StoreTest):
         _, hq = self.serve()
         check_expiry_after_an_absence(self, self.mesh, hq)
 
+    def test_an_idle_counter_is_removed_with_the_cells_of_both_writers(self):
+        centre, hq = self.serve()
+        shop = self.shop(centre)
+        policy = ["--merge=counter", "--audience=site", "--writers=any", f"--keys={self.mesh.keys}"]
+        hq.ctl("namespace", "create", "seats", *policy)
+        eventually(lambda: shop.http("GET", "/v1/records/seats").status == 200, "the policy")
+        for server, amount in ((hq, 5), (shop, -2)):
+            path, headers = "/v1/records/seats/a/increment?site=s1", {"Idempotency-Key": f"by{amount}"}
+            self.assertEqual(server.http("POST", path, {"by": amount}, headers).status, 200)
+        eventually(lambda: self.keys("record", "seats@site/s1").count("a") >= 2, "both cells")
+        hq.ctl("namespace", "create", "seats", *policy, "--retain=2s", "--change")
+        eventually(lambda: self.keys("record", "seats@site/s1") == [], "the removal")
+        self.expect(shop, "seats", [])
+
     def test_retention_and_erasure(self):
         centre, hq = self.serve()
         keys = f"--keys={self.mesh.keys}"

@@ -28,6 +28,7 @@ struct FleetFile {
 
     struct Namespace {
         var policy: PolicySettings
+        var statesRetention: Bool = false
         var index: IndexDefinition?
         /// A JSON Schema, as JSON.
         var schema: [UInt8]?

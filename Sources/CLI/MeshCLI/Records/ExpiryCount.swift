@@ -52,7 +52,8 @@ struct ExpiryCount {
             countedScopes.insert(record.scope)
             examined += 1
             bytes += (record.text ?? record.base64)?.utf8.count ?? 0
-            if record.writtenMs <= cutoffMs, policy.merge == .log || record.deleted { due += 1 }
+            let mayExpire: Bool = !policy.merge.supportsExpiry || record.deleted
+            if mayExpire, record.writtenMs <= cutoffMs { due += 1 }
         }
     }
 }

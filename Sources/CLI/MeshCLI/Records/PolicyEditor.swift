@@ -86,7 +86,10 @@ struct PolicyEditor {
         // The omitted options come from this document, so a server must not be able to invent it.
         try Self.verify(old, under: root)
         // A retired key may be stolen, so inherit no option from a policy that it has signed.
-        guard old.isValid(under: root) || (try? options.initialSettings()) == new else {
+        let stated: PolicySettings? = try? options.initialSettings()
+        let inheritsNothing: Bool =
+            try stated == new || (stated != nil && options.applied(to: .placeholder) == new)
+        guard old.isValid(under: root) || inheritsNothing else {
             throw Failure(
                 "the policy of '\(name)' was signed by a retired key, so its options cannot be kept; nothing was done. Give all of --audience, --writers, --merge, --ack and --retain"
             )

@@ -23,7 +23,19 @@ struct PolicySettings: Equatable {
 
     var summary: String {
         options.map { "\($0.name) \($0.value)" }.joined(separator: ", ")
-            + (retention == .dropped ? ", dropped" : "")
+            + (retention == .dropped ? ", dropped" : "") + expirySummary
+    }
+
+    private var expirySummary: String {
+        retention.expiredKeysPeriod.map { " (expired keys \($0))" } ?? ""
+    }
+
+    /// The settings of a new namespace whose retention was not stated.
+    var withDefaultRetention: PolicySettings {
+        let sitesMayWrite: Bool =
+            policy.writers == .any || (policy.writers == .site && policy.audience != .all)
+        guard policy.merge.supportsExpiry, sitesMayWrite else { return self }
+        return PolicySettings(policy: policy, ack: ack, retention: .defaultForExpiry)
     }
 
     /// Like `summary`, with the old value of each option that differs.
@@ -31,6 +43,8 @@ struct PolicySettings: Equatable {
         zip(options, old.options).map { new, old in
             "\(new.name) \(new.value)" + (new.value == old.value ? "" : " (was \(old.value))")
         }.joined(separator: ", ")
+            + (retention == .forever && old.retention.expiredKeysPeriod != nil
+                ? " (now also expired keys)" : expirySummary)
     }
 
     /// Replaces the named options. An error puts `prefix` before the name.
@@ -54,12 +68,18 @@ struct PolicySettings: Equatable {
             options["retain"],
             "\(prefix)retain must be 'forever' or 1s to 49710d, with the unit d, h, m or s"
         ) { $0 == "forever" ? Retention.forever : RetentionPeriod($0).map(Retention.period) }
-        guard retention?.period == nil || policy.merge != .counter else {
-            throw ValidationError(
-                "\(prefix)retain does not apply to counters, which have no old records")
-        }
         return PolicySettings(
-            policy: policy, ack: level ?? self.ack, retention: retention ?? self.retention)
+            policy: policy, ack: level ?? self.ack,
+            retention: retention ?? keptRetention(under: policy.merge))
+    }
+
+    /// A period removes the values of counters, so they get one only if it is stated.
+    private func keptRetention(under merge: MergeKind) -> Retention {
+        switch retention {
+        case .period where merge == .counter && policy.merge != .counter: .forever
+        case .expiredKeys where !merge.supportsExpiry: .forever
+        default: retention
+        }
     }
 
     private static func parse<Value>(
@@ -90,7 +110,7 @@ struct PolicyOptions: ParsableArguments {
     var ack: String?
     @Option(
         help: .duration(
-            "How long to keep log entries, or tombstones: a period such as 400d, 12h, 30m or 5s, or forever. A new namespace has forever."
+            "How long to keep log entries, idle counters or tombstones: a period such as 400d, 12h, 30m or 5s, or forever. Without it, a new namespace keeps all but the tombstones of expired keys, which go after 30d."
         )
     )
     var retain: String?
@@ -107,7 +127,8 @@ struct PolicyOptions: ParsableArguments {
         guard missing.isEmpty else {
             throw ValidationError("a new namespace needs \(missing.joined(separator: ", "))")
         }
-        return try applied(to: .placeholder)
+        let settings: PolicySettings = try applied(to: .placeholder)
+        return retain == nil ? settings.withDefaultRetention : settings
     }
 
     func applied(to old: PolicySettings) throws -> PolicySettings {

@@ -24,7 +24,7 @@ struct PolicyPreview {
 
     /// The new period, if it removes records sooner than the old one.
     private var shorterPeriod: RetentionPeriod? {
-        guard let period = new.retention.period, old.policy.merge != .counter,
+        guard let period = new.retention.period,
             old.retention.period.map({ period.seconds < $0.seconds }) ?? true
         else { return nil }
         return period
@@ -74,6 +74,10 @@ struct PolicyPreview {
             "\(isPartial || found.isTruncated ? "at least " : "")\(found.due) of \(total)"
         let limit: String =
             found.isTruncated ? " (only the first \(found.examined) were examined)" : ""
+        if old.policy.merge == .counter {
+            return
+                "counters of '\(name)' that have not changed for \(period) will be removed from every server, with their values: \(count) records now\(limit)"
+        }
         return old.policy.merge == .log
             ? "entries of '\(name)' that are older than \(period) will be removed from every server: \(count) now\(limit), and the others as they age"
             : "tombstones of '\(name)' that are older than \(period) will be removed from every server, with superseded versions: \(count) records now\(limit); current values stay"

@@ -22,8 +22,11 @@ extension PurgeConditions {
         isClockConfirmed = offsets.count(where: HostClock.agrees) * 2 > links.count
 
         let members: [Member] = membership.members.filter { $0.node != links.own.node }
-        outdatedServers = members.filter { Self.mayBeOutdated($0, report: reports.all[$0.node]) }
-            .sorted { $0.node < $1.node }.map { ($0.node, $0.site, $0.isCentral) }
+        self.servers = members.filter { !$0.isFormer }.sorted { $0.node < $1.node }.map { member in
+            PurgeConditions.Server(
+                node: member.node, site: member.site, isCentral: member.isCentral,
+                wireVersion: Self.wireVersion(of: member, report: reports.all[member.node]))
+        }
 
         // A site counts as synced if one of its servers recently had the same records as this one,
         // and none of them reports that it is corrupt, behind or cloned (`copied`).
@@ -39,11 +42,11 @@ extension PurgeConditions {
         let candidates: [String: [Member]] = Dictionary(
             grouping: members.filter { $0.state == .alive && !unhealthySites.contains($0.site) },
             by: \.site)
-        func servers(atSitesOf synced: [Link]) -> [NodeID] {
+        func nodes(atSitesOf synced: [Link]) -> [NodeID] {
             Set(synced.map(\.site)).flatMap { candidates[$0] ?? [] }.map(\.node)
         }
         let former: [NodeID] = members.filter(\.isFormer).map(\.node)
-        syncedOrDeparted = Set(servers(atSitesOf: inSync) + former + [links.own.node])
+        syncedOrDeparted = Set(nodes(atSitesOf: inSync) + former + [links.own.node])
 
         // The digests of a busy site are never all equal, so a proof for one scope counts too.
         for scope in replicator.inclusions.provenScopes {
@@ -54,7 +57,7 @@ extension PurgeConditions {
                 else { return nil }
                 return link
             }
-            syncedByScope[scope] = Set(servers(atSitesOf: included))
+            syncedByScope[scope] = Set(nodes(atSitesOf: included))
         }
     }
 
@@ -63,11 +66,10 @@ extension PurgeConditions {
         return time >= link.since && now.since(time) <= syncAgeMax
     }
 
-    /// Whether a member may run a release that cannot purge. Such releases report no wire version.
-    /// An unreachable server without a report does not block purging, because it may never return.
-    private static func mayBeOutdated(_ member: Member, report: ReportTable.Entry?) -> Bool {
-        if member.isFormer { return false }
-        guard let report else { return member.state != .away }
-        return report.report.content.wireVersion == nil
+    /// The releases that cannot purge at all report no wire version. An unreachable server without
+    /// a report does not block purging, because it may never return.
+    private static func wireVersion(of member: Member, report: ReportTable.Entry?) -> UInt8? {
+        guard let report else { return member.state == .away ? nil : 1 }
+        return report.report.content.wireVersion ?? 1
     }
 }

@@ -29,12 +29,13 @@ extension CounterCell {
     /// - Parameter hasAllCells: False if the database may lack cells. The cells of earlier
     ///   generations may then be outdated, so they are not merged. Merging also trims the ID lists.
     ///   If a missing cell listed a trimmed ID too, that increment would count twice.
+    /// - Parameter frozen: Further live cells, none of which may be merged.
     package static func incremented(
         by increment: Increment, of author: Author, liveCells cells: [WithAuthor],
-        hasAllCells: Bool = true
+        hasAllCells: Bool = true, frozen: [WithAuthor] = []
     ) -> CounterCell {
         var result = CounterCell([])
-        var unmergedCells = cells.filter { $0.author.node != author.node }
+        var unmergedCells = cells.filter { $0.author.node != author.node } + frozen
         // Merge the current generation's cell first. Continue with the cell that has the most
         // increments, because that cell probably includes the remaining cells.
         let ownCells = cells.filter { $0.author.node == author.node }.sorted {

@@ -4,14 +4,30 @@ package import MeshCore
 
 /// What a central server knows of its clock and its peers when it selects old records to delete.
 package struct PurgeConditions: Sendable {
+    /// Another member of the mesh.
+    package struct Server: Sendable {
+        package let node: NodeID
+        let site: String
+        let isCentral: Bool
+        /// The highest that it is known to support; nil if it must not hold up purging.
+        let wireVersion: UInt8?
+
+        package init(node: NodeID, site: String, isCentral: Bool, wireVersion: UInt8?) {
+            self.node = node
+            self.site = site
+            self.isCentral = isCentral
+            self.wireVersion = wireVersion
+        }
+    }
+
     /// The time in milliseconds since 1970, as the peers have seen it.
     package var now: UInt64 = 0
     /// Whether most linked peers, and at least one, show the same time.
     package var isClockConfirmed = false
     /// For how long the clock has run without being set.
     package var clockSteadyFor = Duration.zero
-    /// Servers that are not known to support purge lists, which name the records to delete.
-    package var outdatedServers: [(node: NodeID, site: String, isCentral: Bool)] = []
+    /// The other members that have neither left nor been revoked.
+    package var servers: [Server] = []
     /// Servers that have left, or whose site has just proved to be in sync with this server. If
     /// this server lacks a record that they wrote, the record was superseded, not lost in transit.
     package var syncedOrDeparted: Set<NodeID> = []
@@ -29,9 +45,10 @@ package struct PurgeConditions: Sendable {
         isClockConfirmed || clockSteadyFor >= period
     }
 
-    /// A server that may store a scope and would not purge it.
-    package func outdatedReplica(of scope: Scope) -> NodeID? {
-        guard case .site(let site) = scope.audience else { return outdatedServers.first?.node }
-        return outdatedServers.first { $0.isCentral || $0.site == site }?.node
+    /// A server that may store a scope, and lacks the wire version that purging it needs.
+    package func outdatedReplica(of scope: Scope, needing version: UInt8) -> NodeID? {
+        let outdated: [Server] = servers.filter { ($0.wireVersion ?? version) < version }
+        guard case .site(let site) = scope.audience else { return outdated.first?.node }
+        return outdated.first { $0.isCentral || $0.site == site }?.node
     }
 }

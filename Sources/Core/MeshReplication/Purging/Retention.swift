@@ -6,39 +6,61 @@ internal import MeshCore
 package enum Retention: Hashable, Sendable {
     /// Nothing.
     case forever
-    /// Log entries, tombstones and superseded versions that are older than this.
+    /// Log entries, idle counters, tombstones and superseded versions that are older than this.
     case period(RetentionPeriod)
+    /// The keys whose time to live ended at least this long ago.
+    case expiredKeys(RetentionPeriod)
     /// Everything.
     case dropped
 
-    private static let periodTag: UInt8 = 129
+    /// What a new namespace gets if its keys can have a time to live.
+    package static let defaultForExpiry: Retention =
+        RetentionPeriod("30d").map(Retention.expiredKeys) ?? .forever
+
     private static let droppedTag: UInt8 = 130
+    private static let expiredKeysTag: UInt8 = 133
+
+    /// Counters have a tag of their own, because earlier releases could sign a period for them that
+    /// had no effect.
+    private static func periodTag(for merge: MergeKind) -> UInt8 { merge == .counter ? 132 : 129 }
 
     /// Decodes the setting. An unreadable period counts as `forever`, so that nothing is purged.
-    init(_ extensions: Extensions) {
+    init(_ extensions: Extensions, merge: MergeKind) {
+        func decode(_ tag: UInt8) -> RetentionPeriod? {
+            var reader = WireReader(extensions[tag] ?? [])
+            let period = (try? reader.u32()).flatMap(RetentionPeriod.init(seconds:))
+            return (try? reader.finish()).flatMap { period }
+        }
         if extensions[Self.droppedTag] != nil {
             self = .dropped
-            return
+        } else if let period = decode(Self.periodTag(for: merge)) {
+            self = .period(period)
+        } else if merge.supportsExpiry, let period = decode(Self.expiredKeysTag) {
+            self = .expiredKeys(period)
+        } else {
+            self = .forever
         }
-        var reader = WireReader(extensions[Self.periodTag] ?? [])
-        let period = (try? reader.u32()).flatMap(RetentionPeriod.init(seconds:))
-        self = (try? reader.finish()).flatMap { period }.map(Retention.period) ?? .forever
     }
 
-    var fields: [Extensions.Field] {
-        switch self {
-        case .forever: return []
-        case .dropped: return [Extensions.Field(tag: Self.droppedTag, bytes: [])]
-        case .period(let period):
-            var writer = WireWriter()
-            writer.u32(period.seconds)
-            return [Extensions.Field(tag: Self.periodTag, bytes: writer.bytes)]
-        }
+    func fields(for merge: MergeKind) -> [Extensions.Field] {
+        if self == .dropped { return [Extensions.Field(tag: Self.droppedTag, bytes: [])] }
+        guard let listingPeriod else { return [] }
+        var writer = WireWriter()
+        writer.u32(listingPeriod.seconds)
+        let tag: UInt8 = period == nil ? Self.expiredKeysTag : Self.periodTag(for: merge)
+        return [Extensions.Field(tag: tag, bytes: writer.bytes)]
     }
 
     package var period: RetentionPeriod? {
         if case .period(let period) = self { period } else { nil }
     }
+
+    package var expiredKeysPeriod: RetentionPeriod? {
+        if case .expiredKeys(let period) = self { period } else { nil }
+    }
+
+    /// The age at which the centre lists records, whichever kinds of them the setting covers.
+    package var listingPeriod: RetentionPeriod? { period ?? expiredKeysPeriod }
 }
 
 /// A whole number of seconds, written as `400d`, `12h`, `30m` or `5s`.

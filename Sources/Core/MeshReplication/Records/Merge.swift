@@ -27,6 +27,9 @@ package enum MergeKind: UInt8, CaseIterable, Sendable {
         guard let kind = Self.allCases.first(where: { $0.name == name }) else { return nil }
         self = kind
     }
+
+    /// Expiry needs tombstones, which logs and counters lack.
+    package var supportsExpiry: Bool { self == .register || self == .fields }
 }
 
 /// The metadata of a record that the merge rule needs.

@@ -51,11 +51,12 @@ package struct PolicyDocument: Hashable, Revision {
         writer.u64(created)
         writer.medium(policy.encoded)
         let field = Extensions.Field(tag: Self.ackLevelTag, bytes: Array(ackLevel.name.utf8))
-        var fields: [Extensions.Field] = (ackLevel == .local ? [] : [field]) + retention.fields
+        var fields: [Extensions.Field] = ackLevel == .local ? [] : [field]
+        fields += retention.fields(for: policy.merge)
         if let predecessors {
             fields.append(Extensions.Field(tag: Self.predecessorsTag, bytes: predecessors.encoded))
         }
-        Extensions(fields).encode(to: &writer)
+        Extensions(fields.sorted { $0.tag < $1.tag }).encode(to: &writer)
         let document = SignedDocument(writer.bytes, .definition, key: key, mesh: mesh)
         (body, self.key, encoded) = (document.body, document.key, document.encoded)
     }
@@ -97,7 +98,7 @@ package struct PolicyDocument: Hashable, Revision {
         // An unknown level, from a later release, falls back to `local`.
         ackLevel =
             level.flatMap { AckLevel(name: String(decoding: $0.bytes, as: UTF8.self)) } ?? .local
-        retention = Retention(extensions)
+        retention = Retention(extensions, merge: policy.merge)
         // Earlier releases admit any value, so an unreadable one counts as absent.
         var names = WireReader(extensions[Self.predecessorsTag] ?? [])
         predecessors = try? Predecessors(from: &names)
@@ -109,6 +110,19 @@ package struct PolicyDocument: Hashable, Revision {
 
     package func hasSameEffect(as other: PolicyDocument) -> Bool {
         policy == other.policy && ackLevel == other.ackLevel && retention == other.retention
+    }
+
+    /// Whether any record can be due under this policy. Only new namespaces get `expiredKeys`, so
+    /// they have nothing to purge in their first period.
+    package func mayPurge(at now: UInt64) -> Bool {
+        guard let period = retention.expiredKeysPeriod else { return retention != .forever }
+        return Duration.milliseconds(now - min(now, created)) >= period.duration
+    }
+
+    /// The first wire version whose servers apply this policy's purge lists.
+    package var purgingWireVersion: UInt8 {
+        let expiresCounters: Bool = policy.merge == .counter && retention.period != nil
+        return expiresCounters || retention.expiredKeysPeriod != nil ? 6 : 3
     }
 
     /// Whether this document takes precedence. The newer wins, and the lower bytes break a tie.

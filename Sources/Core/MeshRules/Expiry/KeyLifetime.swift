@@ -45,11 +45,6 @@ package struct KeyLifetime: Sendable {
     }
 }
 
-extension MergeKind {
-    /// Expiry needs tombstones, which logs and counters lack.
-    package var supportsExpiry: Bool { self == .register || self == .fields }
-}
-
 extension [StoredVersion] {
     /// The versions that readers see. An expiry is the tombstone written when a lifetime ends. A
     /// concurrent value or deletion hides it, and of several expiries only one is shown.

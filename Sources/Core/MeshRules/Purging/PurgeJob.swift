@@ -12,6 +12,8 @@ package import MeshReplication
 package enum PurgeJob: Sendable {
     /// Hides or removes rows within a range of a log, and drops the commits that have none left.
     case rows(LogName, ClosedRange<UInt64>, [(row: StoredRow, action: PurgeRule.Action)])
+    /// Removes the cells of counters together, because a part of them has a wrong sum.
+    case cells(Scope, [RecordVersion])
     /// Restores hidden rows that no list names any more.
     case restore([ScopedVersion])
     /// Marks corrupt records as repaired because they are purged, so no peer would resend them.
@@ -38,6 +40,12 @@ package enum PurgeJob: Sendable {
         case .rows(let log, let range, _):
             reads.commits[log, default: []].append(range)
             reads.records[log, default: []].append(range)
+        case .cells(let scope, let cells):
+            for dot in cells.map(\.dot) {
+                let log = LogName(scope: scope, author: dot.author)
+                reads.commits[log, default: []].append(dot.sequence...dot.sequence)
+                reads.records[log, default: []].append(dot.sequence...dot.sequence)
+            }
         case .closeHoles(let log, let holes):
             reads.commits[log, default: []] += holes.ranges
             reads.records[log, default: []] += holes.ranges
@@ -55,12 +63,22 @@ package enum PurgeJob: Sendable {
         }
     }
 
-    /// Returns the log that may have lost its last records.
-    func apply(in work: inout Workspace) -> LogName? {
+    func removesCell(of author: Author) -> Bool {
+        guard case .cells(_, let cells) = self else { return false }
+        return cells.contains { $0.dot.author == author }
+    }
+
+    /// Returns the logs that may have lost their last records.
+    func apply(in work: inout Workspace) -> [LogName] {
         switch self {
         case .rows(let log, let range, let rows):
             Self.purge(rows, within: range, of: log, in: &work)
-            return log
+            return [log]
+        case .cells(let scope, let cells):
+            let logs: [LogName] = Set(cells.map { LogName(scope: scope, author: $0.dot.author) })
+                .sorted()
+            for log in logs { Self.remove(cells, from: log, in: &work) }
+            return logs
         case .restore(let hidden):
             for row in hidden where Self.isStored(row.version, isLive: false, of: row.log, in: work)
             {
@@ -70,7 +88,7 @@ package enum PurgeJob: Sendable {
             for range in set.ranges { work.change(.markRepaired(log, range)) }
         case .closeHoles(let log, let holes):
             for range in holes.ranges { Self.closeHoles(range, of: log, in: &work) }
-            return log
+            return [log]
         case .replaceLoser(let hash, let message):
             work.change(.removeLosingCommit(hash))
             work.change(.storeLosingCommit(hash, of: message.author.node, message))
@@ -82,7 +100,20 @@ package enum PurgeJob: Sendable {
         case .metadataBatch(let values):
             for name in values.keys.sorted() { work.change(.setMetadata(name, values[name] ?? [])) }
         }
-        return nil
+        return []
+    }
+
+    private static func remove(
+        _ cells: [RecordVersion], from log: LogName, in work: inout Workspace
+    ) {
+        var removed: [UInt64: Digest] = [:]
+        for cell in cells
+        where cell.dot.author == log.author && isStored(cell, isLive: true, of: log, in: work) {
+            work.remove(log, cell.dot.sequence)
+            removed[cell.dot.sequence] = cell.id
+        }
+        guard let first = removed.keys.min(), let last = removed.keys.max() else { return }
+        shrinkCommits(first...last, of: log, without: removed, in: &work)
     }
 
     private static func purge(

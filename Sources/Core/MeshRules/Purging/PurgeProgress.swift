@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCore
+package import MeshCore
 
 /// When a server last ran the two phases of retention for a scope: *listing* the obsolete records,
 /// and *sweeping* the listed ones from its store. It is stored with the records.
@@ -26,12 +26,15 @@ package struct PurgeProgress: Hashable, Sendable {
     package var listing = Round()
     /// The last complete sweep.
     package var sweep = Round()
+    /// In a counter scope, the writers that had sent all their records at the round `listing`.
+    package var syncedWriters: Set<NodeID> = []
 
     /// Unreadable progress makes both rounds due.
     package init(decoding bytes: [UInt8]?) {
         var reader = WireReader(bytes ?? [])
         listing = (try? Round(at: reader.u64(), inputHash: reader.short())) ?? Round()
         sweep = (try? Round(at: reader.u64(), inputHash: reader.short())) ?? Round()
+        while let node: NodeID = try? reader.bytes32() { syncedWriters.insert(node) }
     }
 
     package var encoded: [UInt8] {
@@ -40,6 +43,6 @@ package struct PurgeProgress: Hashable, Sendable {
             writer.u64(round.at)
             writer.short(round.inputHash)
         }
-        return writer.bytes
+        return writer.bytes + syncedWriters.sorted().flatMap(\.array)
     }
 }

@@ -6,10 +6,10 @@ package import MeshTrust
 
 /// Decides whether and when this server removes a record that the centre has put on a purge list.
 ///
-/// Lists name expired entries of append-only (`log`) namespaces, and old tombstones with the values
+/// Lists name expired log entries, the cells of idle counters, and old tombstones with the values
 /// that they deleted. A stolen central server could forge a list, so each server protects itself:
 ///
-/// - The server deletes a log entry only after checking the entry's age on its own clock.
+/// - The server deletes a log entry or a cell only after checking its age on its own clock.
 /// - A listed value may still be live, because the tombstone never arrived or the list is forged.
 ///   The server first hides the value, and deletes the row only after `undoPeriod`.
 /// - When a list's author is revoked, the list can disappear (is *lost*). The server restores the
@@ -37,16 +37,20 @@ package struct PurgeRule: Sendable {
     /// A row's feed position normally gives the arrival time. If the clock was set back, positions
     /// lie in the future, and `timeline` estimates ages. Without it, record timestamps are used.
     package var timeline: FeedTimeline?
-    /// Log entries stamped up to this time since 1970 had expired before their policy was replaced.
+    /// Records stamped up to this time since 1970 had expired before their policy was replaced.
     /// They stay expired even if the new policy has a longer period.
     private let earlierPolicyCutoff: Duration?
-    private let isAppendOnly: Bool
+    /// Whether listed rows are hidden before they are removed.
+    private let hidesRows: Bool
+    /// When the first policy was signed, in milliseconds since 1970.
+    private let created: UInt64
 
     /// - Parameter policies: The namespace's policies, the newest first.
     package init(_ policies: [PolicyDocument], root: RootDocument, now: UInt64) {
         let valid: [PolicyDocument] = policies.filter { $0.isValid(under: root) }
         let retentions: [Retention] = valid.map(\.retention)
-        isAppendOnly = valid.first?.policy.merge == .log
+        hidesRows = valid.first?.policy.merge.supportsExpiry ?? true
+        created = policies.map(\.created).min() ?? 0
         earlierPolicyCutoff = zip(valid, retentions.dropFirst()).compactMap { successor, replaced in
             replaced.period.map { Duration.milliseconds(min(now, successor.created)) - $0.duration }
         }.max()
@@ -59,19 +63,19 @@ package struct PurgeRule: Sendable {
     package var interval: Duration {
         guard retention != .dropped else { return Self.day }
         let week = Self.day * 7
-        guard let period = retention.period else { return week }
+        guard let period = retention.listingPeriod else { return week }
         return min(period.duration / 8, week)
     }
 
     /// How long a hidden or superseded row stays, even if it is listed.
     private var undoPeriod: Duration {
-        min(retention.period?.duration ?? Self.day * 30, Self.day * 30)
+        min(retention.listingPeriod?.duration ?? Self.day * 30, Self.day * 30)
     }
 
     /// How long to wait before trusting a list about a record that is not stored here. Until then,
     /// other servers may only have hidden the record, and could still restore it.
     package var verificationDelay: Duration {
-        isAppendOnly || retention == .dropped ? .zero : undoPeriod
+        hidesRows && retention != .dropped ? undoPeriod : .zero
     }
 
     /// How long values stay hidden after a list is lost. The delay lets tombstones or a new list
@@ -85,28 +89,61 @@ package struct PurgeRule: Sendable {
     /// they were superseded, and would list them again.
     package var pauseAfterListLoss: Duration { lostListTimeout + min(undoPeriod, .seconds(3600)) }
 
-    /// Whether the policy lets a listed record be purged. This checks the age of a log entry, so a
-    /// central server cannot delete one early, even if it is stolen or its clock is wrong.
+    /// Whether the policy lets a listed record be purged. This checks the age of a log entry or a
+    /// cell, so no central server can delete one early, even if it is stolen or its clock is wrong.
     package func allowsPurging(_ record: Record, _ merge: MergeKind) -> Bool {
         if retention == .dropped { return true }
         switch merge {
-        case .log:
-            if let earlierPolicyCutoff,
-                .milliseconds(record.stamp.milliseconds) <= earlierPolicyCutoff
-            {
-                return true
-            }
-            return retention.period.map { timestamp(of: record, allowsExpiryAfter: $0.duration) }
-                ?? false
+        case .log, .counter: return hasReached(retention.period?.duration, record)
         case .register, .fields: return isEnabled
-        case .counter: return false
         }
+    }
+
+    /// Whether a record has reached an age, or had expired under an earlier policy.
+    private func hasReached(_ age: Duration?, _ record: Record) -> Bool {
+        if let earlierPolicyCutoff, .milliseconds(record.stamp.milliseconds) <= earlierPolicyCutoff
+        {
+            return true
+        }
+        return age.map { timestamp(of: record, allowsExpiryAfter: $0) } ?? false
+    }
+
+    /// Whether a cell's writer must leave it as it is, because it is half a period old. A cell is
+    /// cumulative, so a successor that raced the purge would bring back one server's increments
+    /// without those of the others.
+    func isFrozen(_ cell: RecordVersion) -> Bool {
+        hasReached(retention.period.map { $0.duration / 2 }, cell.record)
+    }
+
+    /// For how long the centre may rely on a writer's proof that it had sent all its cells. The
+    /// minimum lets two rounds fit into it if the period is a few seconds.
+    package var proofLifetime: Duration {
+        max((retention.period?.duration ?? .zero) / 2, .seconds(10))
+    }
+
+    /// Whether every cell of a counter is a period old, so that nobody has rights to it. A stale
+    /// server may hold just the additions of a purged counter, and must not sell them again.
+    ///
+    /// A cell that seems older than its namespace has a wrong timestamp, and may be recent.
+    func hasExpired(counter cells: [RecordVersion]) -> Bool {
+        guard let period = retention.period, !cells.isEmpty else { return false }
+        return cells.allSatisfy {
+            age(of: $0.record) >= period.duration
+                && Duration.milliseconds($0.record.stamp.milliseconds) + Self.day
+                    >= Duration.milliseconds(created)
+        }
+    }
+
+    /// Whether a list arrived so recently that others of the same round may be on their way.
+    package func mayPrecedeOtherLists(arrived: FeedPosition) -> Bool {
+        arrived <= FeedPosition(at: now + 60_000)
+            && arrived.age(at: now) < min(interval / 2, .seconds(60))
     }
 
     /// What becomes of a listed row now; nil if it stays as it is.
     package func action(for row: StoredRow) -> Action? {
         guard allowsPurging(row.version.record, row.version.merge) else { return nil }
-        if retention == .dropped || row.version.merge == .log { return .remove }
+        if retention == .dropped || !row.version.merge.supportsExpiry { return .remove }
         if row.isLive { return .hide }
         return age(of: row) >= undoPeriod ? .remove : nil
     }

@@ -11,8 +11,8 @@ package enum Removal: String, Sendable {
 
     /// The cause of removals under a policy; nil if it lets no visible record expire.
     package init?(under document: PolicyDocument) {
-        let expiresEntries = document.retention != .forever && document.policy.merge == .log
-        guard expiresEntries || document.retention == .dropped else { return nil }
+        let expiresValues = document.retention != .forever && !document.policy.merge.supportsExpiry
+        guard expiresValues || document.retention == .dropped else { return nil }
         self = .expired
     }
 }

@@ -10,6 +10,8 @@ package import MeshReplication
 /// Suppose that tombstone B:7 deleted the value A:3. If only B:7 were purged, a server that was
 /// offline could bring A:3 back. So both are listed, and servers may be offline for any time. See
 /// the article `Purging`.
+///
+/// The cells of an idle counter are selected like the tombstones of a deleted key: all or none.
 package struct TombstonePlan: PurgePlan {
     /// The maximum number of deleted keys in one round.
     package static let keysMax = 100_000
@@ -23,6 +25,7 @@ package struct TombstonePlan: PurgePlan {
 
     private let rule: PurgeRule
     private let retention: Duration
+    private let keyEnd: KeyEnd
     private let generations: ScopeGenerations
     private let isUpToDate: (Author) -> Bool
     private var logs: [Author: LogScan] = [:]
@@ -35,10 +38,11 @@ package struct TombstonePlan: PurgePlan {
     /// - Parameter isUpToDate: Whether this server has all of an author's log intact, so that any
     ///   missing record must have been superseded.
     package init(
-        _ rule: PurgeRule, period: Duration, generations: ScopeGenerations,
+        _ rule: PurgeRule, period: Duration, keyEnd: KeyEnd, generations: ScopeGenerations,
         isUpToDate: @escaping (Author) -> Bool
     ) {
         (self.rule, self.retention) = (rule, period)
+        self.keyEnd = keyEnd
         (self.generations, self.isUpToDate) = (generations, isUpToDate)
     }
 
@@ -46,7 +50,7 @@ package struct TombstonePlan: PurgePlan {
     package var isFull: Bool { deletedKeys.count >= Self.keysMax }
 
     /// Takes the next row of a log. Returns false at a young live row, which ends that log's scan.
-    /// `versions` reads all versions of the row's key, and is called only for a tombstone.
+    /// `versions` reads all versions of the row's key, and is called only if it may have ended.
     package mutating func add(_ row: StoredRow, versions: () throws -> KeyState?) rethrows -> Bool {
         let (dot, record) = (row.version.dot, row.version.record)
         let isOld = rule.age(of: row) >= retention
@@ -58,7 +62,7 @@ package struct TombstonePlan: PurgePlan {
             logs[dot.author]?.obsolete.append(dot.sequence...dot.sequence)
         } else if !row.isLive {
             recentlySuperseded.append((record.key, dot))
-        } else if record.kind == .delete, !isFull, deletedKeys[record.key] == nil,
+        } else if keyEnd.admits(record, row.version.merge), !isFull, deletedKeys[record.key] == nil,
             let state = try versions()
         {
             addIfLongDeleted(state)
@@ -67,11 +71,9 @@ package struct TombstonePlan: PurgePlan {
     }
 
     private mutating func addIfLongDeleted(_ state: KeyState) {
-        let isDeleted = state.stored.allSatisfy {
-            $0.record.kind == .delete && rule.age(of: $0.record, at: $0.position) >= retention
-        }
-        guard isDeleted else { return }
-        let coveredDots = state.stored.flatMap { $0.record.context.dots + [$0.dot] }
+        guard state.stored.allSatisfy({ rule.age(of: $0.record, at: $0.position) >= retention }),
+            let coveredDots = keyEnd.lastDots(of: state.stored, under: rule)
+        else { return }
         deletedKeys[state.key] = (state.stored.map(\.dot), Context(coveredDots).dots)
     }
 
@@ -88,6 +90,8 @@ package struct TombstonePlan: PurgePlan {
     package var additions: [Author: SequenceSet] {
         // Each log's obsolete sequence numbers are listed up to this bound.
         var purgeThrough = logs.mapValues(\.lastOldSequence)
+        // A namespace whose keys never expire then gets no list.
+        if case .expiry = keyEnd { purgeThrough = [:] }
         var rowsOfPurgedKeys: [Dot] = []
         var purgedKeys: Set<RecordKey> = []
         // A log can continue earlier logs of the same node, called ancestors. A version vector that

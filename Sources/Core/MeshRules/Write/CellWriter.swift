@@ -14,12 +14,17 @@ struct CellWriter {
     /// Returns the author's cell with one more increment. Amount 0 stands for a transfer of rights.
     func nextCell(
         of counter: KeyName, adding increment: Increment, succession: RightsSuccession,
-        by author: Author, in work: Workspace
+        under rule: PurgeRule?, by author: Author, in work: Workspace
     ) -> CounterCell {
         let view: CounterView = work.counter(counter, writer: author.generation, adding: increment)
+        func isFrozen(_ version: RecordVersion) -> Bool {
+            version.dot.author != author && rule?.isFrozen(version) == true
+        }
         var cell: CounterCell = .incremented(
-            by: increment, of: author, liveCells: view.active.cellsWithAuthors,
-            hasAllCells: !missingRecords.mayAffect(counter.scope))
+            by: increment, of: author,
+            liveCells: view.active.filter { !isFrozen($0) }.cellsWithAuthors,
+            hasAllCells: !missingRecords.mayAffect(counter.scope),
+            frozen: view.active.filter(isFrozen).cellsWithAuthors)
         // Before spending or giving rights, record the rights inherited from absent servers.
         if increment.amount <= 0, succession.count > 0 || succession.usesReserves {
             let rights = CounterRights(view.cells, succession: succession)

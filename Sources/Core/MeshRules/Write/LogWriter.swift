@@ -52,6 +52,25 @@ struct LogWriter {
         author.ensureNewGeneration(in: &work)
     }
 
+    /// Prepares a write to counters, and returns the retention rule that it must obey.
+    ///
+    /// A generation has one running total for each counter. If that total is in a frozen cell, this
+    /// begins a new generation.
+    mutating func avoidExtendingFrozenCells(
+        _ keys: [RecordKey], of scope: Scope, in work: inout Workspace
+    ) -> PurgeRule {
+        let rule: PurgeRule = work.purgeRule(of: scope, root: root, now: wallMilliseconds)
+        let current: Author = author.current
+        for key in keys where rule.isEnabled && author.isInInitialGeneration {
+            let live: [RecordVersion] = work.liveVersions(key, in: scope)
+            guard live.contains(where: { $0.dot.author == current && rule.isFrozen($0) })
+            else { continue }
+            signDrafts(in: &work)
+            author.ensureNewGeneration(keepingEpoch: true, in: &work)
+        }
+        return rule
+    }
+
     /// Begins a generation for rewriting the records of forked or corrupt commits. The generation
     /// has no lineage, so the rewritten records do not implicitly supersede newer records.
     mutating func beginRescueGeneration(in work: inout Workspace) {

@@ -130,6 +130,11 @@ struct RequestWriter {
             let policy = try admission.admit(part.writes, to: part.scope, in: &work)
             if let invalid = part.validationError { throw invalid }
             writer.avoidSupersedingLostRecords(of: part.scope, in: &work)
+            var purgeRule: PurgeRule?
+            if policy.policy.merge == .counter {
+                purgeRule = writer.avoidExtendingFrozenCells(
+                    part.writes.map(\.key), of: part.scope, in: &work)
+            }
             // A counter is a sum of many records. Cache the subtotal of the records that are final.
             for index in part.writes.indices {
                 guard let counter = part.increment(at: index)?.counter else { continue }
@@ -145,6 +150,7 @@ struct RequestWriter {
                     ? rights.succession(in: part.scope) : RightsSuccession(),
                 spread: rights.spread(in: part.scope, under: policy.policy))
             planner.now = writer.author.upcomingStamp
+            planner.purgeRule = purgeRule
             // `VersionRepair` needs a retry's records to recognise a first attempt that lands late.
             if part.skipsUnchanged, !part.isRetry, policy.policy.merge == .register {
                 planner.unchangedPuts = UnchangedPuts(
@@ -250,8 +256,8 @@ struct RequestWriter {
                 of: scope, under: target.policy, merge: target.merge, in: &work,
                 followUps: &followUps)
             var cell: CounterCell = cellWriter.nextCell(
-                of: name, adding: increment, succession: plan.succession, by: dot.author, in: work
-            )
+                of: name, adding: increment, succession: plan.succession, under: plan.purgeRule,
+                by: dot.author, in: work)
             // `cell` is this server's subtotal of the counter. An addition creates rights to
             // subtract, and the cell records any transfer of these rights to other servers. If the
             // transfers do not fit in the cell, this server keeps the rights until a peer asks.

@@ -31,6 +31,22 @@ struct RightsCheck {
         }
     }
 
+    /// Throws if a write needs rights that an expired counter had before the request.
+    static func checkExpired(
+        _ write: Write, of counter: KeyName, planned: PlannedKey
+    ) throws(WriteRefusal) {
+        guard case .increment(let amount, let hasFloor) = write.effect else { return }
+        // Bounded: both amounts are below 2^53 in magnitude, so the result fits in 64 bits.
+        let spent: Int64 = hasFloor && amount < 0 ? -amount - planned.added.amount : 0
+        let wanted: Int64 = amount == 0 ? 1 : min(spent, CounterSpecification.amountMax)
+        guard wanted > 0 else { return }
+        var shortage = FloorShortage(
+            missingRights: RightsMessage(counter.scope, counter.key, amount: wanted), value: 0,
+            ownRights: 0, holders: [])
+        shortage.remark = ", because it has not changed for its retention period"
+        throw .floor(shortage)
+    }
+
     private func shift(
         for move: RightsMove, adding added: Int64, to counter: KeyName, view: CounterView
     ) throws(WriteRefusal) -> RightsShift {

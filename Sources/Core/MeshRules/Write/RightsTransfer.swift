@@ -134,6 +134,11 @@ struct RightsTransfer {
     ) {
         let scope: Scope = counter.scope
         writer.avoidSupersedingLostRecords(of: scope, in: &work)
+        let rule: PurgeRule = writer.avoidExtendingFrozenCells(
+            [counter.key], of: scope, in: &work)
+        guard !rule.hasExpired(counter: work.liveVersions(counter)) else {
+            return work.counts.transfersRefused += 1
+        }
         // Cells are ordered by their number of increments, so a transfer adds an increment of zero.
         var seed = WireWriter(reserving: 8)
         seed.u64(nonce)
@@ -141,7 +146,7 @@ struct RightsTransfer {
             id: Increment.id(of: seed.bytes, at: work.counts.rightsTransfers), amount: 0)
         let next: CounterCell = cellWriter.nextCell(
             of: counter, adding: zeroIncrement, succession: directory.succession(in: scope),
-            by: writer.author.current, in: work)
+            under: rule, by: writer.author.current, in: work)
         // Peers refuse a cell that is over its limits, which would block this log for good.
         guard let cell = shift.applied(to: next), cell.isValid else {
             return work.counts.transfersRefused += 1

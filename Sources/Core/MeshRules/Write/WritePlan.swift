@@ -17,6 +17,8 @@ struct WritePlan {
     /// Who inherits former servers' *rights*: the amounts that they could subtract from a counter.
     var succession: RightsSuccession = RightsSuccession()
     var spread: RightsSpread = RightsSpread()
+    /// Nil unless the scope holds counters.
+    var purgeRule: PurgeRule?
     var decremented: Set<RecordKey> = []
     /// The moves of the increments that name a holder.
     var shifts: [RecordKey: RightsShift] = [:]

@@ -22,6 +22,8 @@ struct WritePlanner {
     var now: HybridTime = HybridTime(0)
     /// Nil if every put gets a record.
     var unchangedPuts: UnchangedPuts?
+    /// Nil unless the scope holds counters.
+    var purgeRule: PurgeRule?
 
     init(
         author: Author, merge: MergeKind, replays: ReplayLookup, succession: RightsSuccession,
@@ -39,7 +41,7 @@ struct WritePlanner {
         // Skip the dictionary if no later write or patch validator will need a key's state.
         let tracksKeys: Bool = merge == .fields || Self.repeatsKey(part.writes)
         if tracksKeys { keys.reserveCapacity(part.writes.count) }
-        var plan = WritePlan(succession: succession, spread: spread)
+        var plan = WritePlan(succession: succession, spread: spread, purgeRule: purgeRule)
         plan.steps.reserveCapacity(part.writes.count)
         for index in part.writes.indices {
             let write: Write = part.writes[index]
@@ -213,6 +215,9 @@ struct WritePlanner {
                 return .replayedIncrement(increment)
             }
             try checkCondition(of: write, on: key, in: scope)
+            if purgeRule?.hasExpired(counter: key.stored) == true {
+                try RightsCheck.checkExpired(write, of: name, planned: key)
+            }
             try rightsCheck.check(write, of: name, view: view, planned: &key)
             try counterLimits.add(amount, to: &key, named: write.key, view: view)
             return .increment(increment)

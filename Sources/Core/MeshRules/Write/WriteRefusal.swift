@@ -87,7 +87,7 @@ package struct FloorShortage: Hashable, Sendable {
     /// The rights that later writes of the request lack.
     package var laterNeeds: [RightsSearch.Need] = []
     package var batchIndex: Int?
-    /// Explains a `value` that is only the part which is, or is not, set aside for the centre.
+    /// Explains a `value` that differs from the counter's, as when a part of it is set aside.
     var remark: String = ""
 }
 

@@ -29,6 +29,7 @@ package struct Namespaces: Sendable {
                 view.ack = $0.document.ackLevel.name
                 view.document = Hex.encode($0.document.encoded)
                 view.retain = $0.document.retention.period?.description
+                view.retainExpired = $0.document.retention.expiredKeysPeriod?.description
                 view.dropped = $0.document.retention == .dropped ? true : nil
                 if $0.isCurrent {
                     view.unlimitedBytesPerDay = growth.unlimitedGrowth(under: $0.document)

@@ -231,7 +231,8 @@ enum FleetSchemas {
             optional: [
                 "ack": .text("The default acknowledgement level."), "id": .text("The policy's ID."),
                 "current": .flag("Whether new writes use this policy."),
-                "retain": .text("How long log entries and tombstones are kept, such as `400d`."),
+                "retain": .text("How long log entries, idle counters and tombstones are kept."),
+                "retain_expired": .text("Without `retain`: how long expired keys leave a trace."),
                 "dropped": .flag("Whether the namespace was dropped."),
                 "obstacle": .text("At a central server: what holds up the removal of records."),
                 "unlimited_bytes_per_day": .count("The growth here that retention would end."),

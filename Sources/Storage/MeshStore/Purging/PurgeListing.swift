@@ -18,6 +18,9 @@ struct PurgeListing {
     /// of its records is still in transit.
     var isUpToDateWithAuthors: Bool { scan.logs.allSatisfy { isUpToDate($0.log.author.node) } }
 
+    /// The writers of the scope of which that is true.
+    var syncedWriters: Set<NodeID> { Set(scan.ends.keys.map(\.node)).filter(isUpToDate) }
+
     private func isUpToDate(_ node: NodeID) -> Bool {
         conditions.hasAllRecords(of: node, in: scope) || writer.reader.revoked.contains(node)
     }
@@ -29,10 +32,33 @@ struct PurgeListing {
 
     /// - Returns: Whether tombstones were left for another round.
     func addTombstones(olderThan period: Duration) throws -> Bool {
+        let keyEnd: KeyEnd = rule.retention.period == nil ? .expiry : .deletion
+        return try addKeys(endedBy: keyEnd, olderThan: period, writers: syncedWriters)
+    }
+
+    /// - Parameter syncedBefore: The `syncedWriters` of the previous round. One proof is not
+    ///   enough, because a server that has just returned is alive before it has sent its records.
+    /// - Returns: Whether counters were left for another round.
+    func addCounters(idleFor period: Duration, syncedBefore: Set<NodeID>) throws -> Bool {
+        // A corrupt record could be a cell of any counter.
+        if scan.logs.contains(where: { $0.head.firstCorrupt != nil }) { return true }
+        let awaited: [UInt64] = conditions.servers.map(\.node).filter { !isUpToDate($0) }
+            .map { CounterCell.Transfer.shortID(of: $0) }
+        return try addKeys(
+            endedBy: .idleness(logEnds: scan.ends, awaited: Set(awaited)), olderThan: period,
+            writers: syncedWriters.intersection(syncedBefore))
+    }
+
+    /// - Parameter writers: Only the keys that no other server has written are listed.
+    private func addKeys(endedBy keyEnd: KeyEnd, olderThan period: Duration, writers: Set<NodeID>)
+        throws -> Bool
+    {
         let unreliableLogs = Set(
             scan.logs.filter { !$0.head.isIntact || !$0.head.hasFirstCommit }.map(\.log.author))
-        var plan = TombstonePlan(rule, period: period, generations: scan.generations) {
-            isUpToDate($0.node) && !unreliableLogs.contains($0)
+        var plan = TombstonePlan(
+            rule, period: period, keyEnd: keyEnd, generations: scan.generations
+        ) {
+            writers.contains($0.node) && !unreliableLogs.contains($0)
         }
         return try run(&plan) && plan.isFull
     }

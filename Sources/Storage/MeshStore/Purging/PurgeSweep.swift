@@ -11,6 +11,7 @@ struct PurgeSweep {
     private typealias Step = (row: StoredRow, action: PurgeRule.Action)
 
     private static let restoresPerJob = 256
+    private static let cellsPerJob: Int = 256
     /// What one job may write to the write-ahead log. It has to fit on a disk that is nearly full.
     static let bytesPerJob: Int = 2 << 20
     /// The index pages that a row is assumed to change.
@@ -34,10 +35,16 @@ struct PurgeSweep {
             try scan.read(log, through: min(listed.last, head.frontier)) { page in
                 var actions: [Step] = []
                 var live = DotSet()
-                for row in page.rows where listed.contains(row.sequence) {
-                    let action: PurgeRule.Action? = rule.action(for: row)
+                let rows: [StoredRow] = page.rows.filter { listed.contains($0.sequence) }
+                let removedCells: Set<Dot> = try removeCounters(of: rows)
+                for row in rows {
+                    var action: PurgeRule.Action? = rule.action(for: row)
+                    if isCounterCell(row) {
+                        action = removedCells.contains(row.version.dot) ? .remove : nil
+                    } else if let action {
+                        actions.append((row, action))
+                    }
                     removed.add(row, action: action)
-                    if let action { actions.append((row, action)) }
                     if row.isLive, action == nil { isComplete = false }
                     if row.isLive, action != .remove, row.version.record.kind != .delete {
                         live.append(row.version.dot)
@@ -65,6 +72,33 @@ struct PurgeSweep {
             if head.firstCorrupt != nil { try writer.purges.run(.abandonRepair(log, listed)) }
         }
         return isComplete
+    }
+
+    private func isCounterCell(_ row: StoredRow) -> Bool {
+        row.isLive && row.version.merge == .counter && rule.retention != .dropped
+    }
+
+    /// Removes the listed cells of each row's counter, whichever logs they are in, and returns
+    /// their dots. A counter loses all of them in one transaction, or none.
+    private func removeCounters(of rows: [StoredRow]) throws -> Set<Dot> {
+        let mayLackLists: Bool =
+            lists.newest.map { rule.mayPrecedeOtherLists(arrived: $0.position) } ?? false
+        var batches: [[RecordVersion]] = [[]]
+        for row in rows where isCounterCell(row) {
+            let name = KeyName(scope: scope, key: row.version.record.key)
+            let cells: [RecordVersion] = try writer.reader.read {
+                try $0.versions(of: name).map(\.version).filter { $0.merge == .counter }
+            }
+            let listed: [RecordVersion] = cells.filter { lists.dots.contains($0.dot) }
+            let old: [RecordVersion] = cells.filter { rule.allowsPurging($0.record, .counter) }
+            guard listed.allSatisfy({ rule.allowsPurging($0.record, .counter) }),
+                !mayLackLists || old.count == listed.count
+            else { continue }
+            if batches[batches.count - 1].count >= Self.cellsPerJob { batches.append([]) }
+            batches[batches.count - 1] += listed
+        }
+        for cells in batches where !cells.isEmpty { try writer.purges.run(.cells(scope, cells)) }
+        return Set(batches.joined().map(\.dot))
     }
 
     /// What a change to a row counts against `bytesPerJob`.

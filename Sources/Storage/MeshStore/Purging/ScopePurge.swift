@@ -36,7 +36,7 @@ struct ScopePurge {
     private var ledger: StoredLedger
     private var progressKey: String { "purged/\(scope)" }
 
-    /// Returns nil if the namespace has never limited its retention. Also returns nil while the
+    /// Returns nil if no policy of the namespace has let a record go. Also returns nil while the
     /// record of the newest policy is missing or policies conflict, as data might expire too soon.
     init?(_ scope: Scope, in writer: StoreWriter, pause: @escaping () throws -> Void) throws {
         guard let name = SystemNamespaces.policyKey(of: scope.namespace),
@@ -44,7 +44,8 @@ struct ScopePurge {
         else { return nil }
         policies = PolicyDocument.ordered(
             policyRecords.versions.map(\.record.body), root: writer.reader.identity.root)
-        guard policies.contains(where: { $0.retention != .forever }) else { return nil }
+        let now: UInt64 = writer.reader.nowMs
+        guard policies.contains(where: { $0.mayPurge(at: now) }) else { return nil }
         let newest: PolicyDocument? = writer.reader.purging.newestPolicy(of: scope.namespace)
         if let newest, !policies.contains(newest) { return nil }
         if writer.reader.purging.succession(of: scope.namespace).isContested { return nil }
@@ -97,9 +98,11 @@ struct ScopePurge {
             rule.interval,
             rule.retention == .dropped ? Self.urgentRetryDelayMax : Self.retryDelayMax)
         let isClockUntrusted =
-            rule.retention.period.map { !conditions.trustsClockFor($0.duration) } ?? false
+            rule.retention.listingPeriod.map { !conditions.trustsClockFor($0.duration) } ?? false
+        let wireVersion: UInt8 = policies.first?.purgingWireVersion ?? .max
         let obstacle =
-            conditions.outdatedReplica(of: scope).map(PurgeState.Obstacle.outdated)
+            conditions.outdatedReplica(of: scope, needing: wireVersion)
+            .map(PurgeState.Obstacle.outdated)
             ?? (isClockUntrusted ? .clock : nil)
         report(obstacle)
         guard obstacle == nil else { return retryDelay }
@@ -110,11 +113,18 @@ struct ScopePurge {
         // An offline author may have unsent records, so wait up to one more interval for it.
         let timeLeftToWait = progress.listing.remaining(
             of: rule.interval * 2, now: conditions.now, inputHash: inputHash)
+        // A proof counts only if it is later than the policy and the freezing of the due cells.
+        let proofsValidFor: Duration = progress.listing.remaining(
+            of: rule.proofLifetime, now: conditions.now, inputHash: inputHash)
+        if proofsValidFor == .zero { progress.syncedWriters = [] }
         do {
             let isComplete = try addDueRecords(to: listing, mayAwaitAuthors: timeLeftToWait > .zero)
             guard isComplete else { return retryDelay }
         } catch is ScopePurgeLists.Overflow { report(.overflow) }
         progress.listing = PurgeProgress.Round(at: conditions.now, inputHash: inputHash)
+        if policies.first?.policy.merge == .counter {
+            progress.syncedWriters = listing.syncedWriters
+        }
         return rule.interval
     }
 
@@ -123,7 +133,7 @@ struct ScopePurge {
     /// records from a site that was offline for long would expire too soon.
     private func withTimeline(_ rule: PurgeRule, _ conditions: PurgeConditions) throws -> PurgeRule
     {
-        let span = rule.retention.period?.duration ?? PurgeRule.lateWriteRetention
+        let span = rule.retention.listingPeriod?.duration ?? PurgeRule.lateWriteRetention
         guard conditions.trustsClockFor(span) else { return rule }
         var ruleWithTimeline = rule
         ruleWithTimeline.timeline = try writer.purges.updateTimeline(
@@ -134,7 +144,7 @@ struct ScopePurge {
     /// - Returns: Whether the round is complete.
     private func addDueRecords(to listing: PurgeListing, mayAwaitAuthors: Bool) throws -> Bool {
         // No period means that the newest policy has dropped the namespace, so list all of it.
-        guard let period = listing.rule.retention.period?.duration else {
+        guard let period = listing.rule.retention.listingPeriod?.duration else {
             try listing.addAllRecords(
                 droppedAt: store.permanentRecords.arrival(of: policies.first, among: policyRecords))
             return true
@@ -148,7 +158,10 @@ struct ScopePurge {
             if mayAwaitAuthors, !listing.isUpToDateWithAuthors { return false }
             let hasMoreTombstones: Bool = try listing.addTombstones(olderThan: period)
             return !hasMoreTombstones
-        case .counter, nil: break
+        case .counter:
+            if mayAwaitAuthors, !listing.isUpToDateWithAuthors { return false }
+            return try !listing.addCounters(idleFor: period, syncedBefore: progress.syncedWriters)
+        case nil: break
         }
         return true
     }
@@ -191,7 +204,7 @@ struct ScopePurge {
             }
             // A tombstone may have been purged before reaching this server. A change-feed consumer
             // with an old cursor would miss that deletion, so invalidate old cursors.
-            if let period = rule.retention.period {
+            if let period = rule.retention.listingPeriod {
                 // Pause first, so that the query index can catch up and keep a valid cursor.
                 try pause()
                 let horizon: FeedPosition = newest.position.earlier(by: period.duration)

@@ -52,7 +52,8 @@ struct ScopeScan {
         logs.sort { $0.log < $1.log }
     }
 
-    private var ends: [Author: UInt64] {
+    /// The last known sequence number of each log, stored or deleted.
+    var ends: [Author: UInt64] {
         endsOfOldLogs.merging(logs.map { ($0.log.author, $0.head.frontier) }, uniquingKeysWith: max)
     }
 

@@ -127,12 +127,20 @@ package struct RightsRegistry: Sendable {
     /// The total length of each node's logs in each counter scope.
     package func logLengths(of nodes: Set<NodeID>) throws -> RightsCustody.LogLengths {
         let scopes: [Scope] = try counterScopes(of: store.site)
+        let purged: [String] = try store.policies.all().filter {
+            $0.policy.merge == .counter && $0.document.retention.period != nil
+        }.map(\.namespace)
         return try store.records.read { snapshot in
             var logLengths: RightsCustody.LogLengths = [:]
             for scope in scopes {
-                for (log, head) in try snapshot.heads(in: scope, limit: .max)
-                where nodes.contains(log.author.node) {
-                    logLengths[scope, default: [:]][log.author.node, default: 0] &+= head.frontier
+                // Servers purge a log at different times, which must not change the sums.
+                var ends: [Author: UInt64] =
+                    purged.contains(scope.namespace) ? try snapshot.summarisedLogs(in: scope) : [:]
+                for (log, head) in try snapshot.heads(in: scope, limit: .max) {
+                    ends[log.author] = head.frontier
+                }
+                for (author, end) in ends where nodes.contains(author.node) {
+                    logLengths[scope, default: [:]][author.node, default: 0] &+= end
                 }
             }
             return logLengths

@@ -69,7 +69,8 @@ struct ArchiveConsumer {
             subscription.scopes[scope] = restored
         }
         return try PagedFeed(
-            store.reader, subscription, filter: FeedSubscription.Filter(scopes: { !$0.isBuiltIn }))
+            store.reader, subscription,
+            filter: FeedSubscription.Filter(scopes: { ShopClients.isAudited($0) }))
     }
 
     private static func describe(_ item: FeedItem) -> String {

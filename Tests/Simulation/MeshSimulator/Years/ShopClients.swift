@@ -16,6 +16,8 @@ final class ShopClients {
     static let customers = Scope(namespace: "customers", audience: .all)
     /// A register without a retention, which is dropped one day.
     static let offers = Scope(namespace: "offers", audience: .all)
+    /// A register that keeps everything but its expired keys.
+    static let holds: Scope = Scope(namespace: "holds", audience: .all)
 
     /// The customers that exist at one time, besides those that never change.
     private static let customerCount = 30
@@ -31,6 +33,7 @@ final class ShopClients {
     private var orderCounts: [String: Int] = [:]
     private var present: [String] = []
     private var deleted: [String] = []
+    private var openHolds: [String] = []
 
     init(_ chain: ShopChain, _ options: YearsSimulation.Options, seed: UInt64) {
         (self.chain, self.options, random) = (chain, options, SeededGenerator(seed: seed))
@@ -41,6 +44,11 @@ final class ShopClients {
 
     static func orders(of site: String) -> Scope {
         Scope(namespace: orders, audience: .site(site))
+    }
+
+    /// Whether `RetentionOracle` knows a scope's records.
+    static func isAudited(_ scope: Scope) -> Bool {
+        !scope.isBuiltIn && scope.namespace != ShopCounters.namespace
     }
 
     static func values(of state: KeyState?) -> [RetentionOracle.WriteID] {
@@ -96,6 +104,16 @@ final class ShopClients {
         if draw(30) == 0 { try updateOffer(at: node) }
     }
 
+    /// Takes a hold, and writes the expiry of the earlier ones, as a server's timer would.
+    func renewHolds(at node: SimulatedNode) throws {
+        let due: [String] = try openHolds.filter { try !read($0, in: Self.holds, at: node).isEmpty }
+        if !due.isEmpty { try write(.deletion, due, in: Self.holds, at: node) }
+        counts[.holdsExpired, default: 0] += due.count
+        let key: String = "hold/\(oracle.today)"
+        try write(.value, [key], in: Self.holds, at: node)
+        openHolds = openHolds.filter { !due.contains($0) } + [key]
+    }
+
     func updateOffer(at node: SimulatedNode) throws {
         if writesOffers { try write(.value, ["offer/\(draw(10))"], in: Self.offers, at: node) }
     }
@@ -119,12 +137,16 @@ final class ShopClients {
         _ kind: RetentionOracle.Kind, _ keys: [String], in scope: Scope, at node: SimulatedNode
     ) throws {
         let readers = chain.readers(of: scope)
-        let writes = try keys.map { key in
+        let writes: [Write] = try keys.map { key in
             let saw = kind == .entry ? [] : try read(key, in: scope, at: node)
             let id = oracle.write(
                 kind, to: Oracle.Cell(scope: scope.description, key: key), saw: saw,
                 at: node.index, readers: readers)
-            if kind == .deletion { return Write(.delete, try RecordKey(key), body: []) }
+            if kind == .deletion {
+                var deletion = Write(.delete, try RecordKey(key), body: [])
+                deletion.isExpiry = scope == Self.holds
+                return deletion
+            }
             let digits = Array(String(id).utf8)
             let zeros = [UInt8](repeating: 0x30, count: Self.valueByteCount - 1 - digits.count)
             return Write(.put, try RecordKey(key), body: Array("w".utf8) + zeros + digits)
@@ -159,7 +181,7 @@ final class ShopClients {
     func view(at node: SimulatedNode) throws -> RetentionOracle.View {
         let store = try chain.store(of: node)
         var view: RetentionOracle.View = [:]
-        for scope in try store.reader.scopes() where !scope.isBuiltIn {
+        for scope in try store.reader.scopes() where Self.isAudited(scope) {
             let name = scope.description
             for state in try store.reader.states(scope, after: nil, limit: .max) {
                 let values = Self.values(of: state)

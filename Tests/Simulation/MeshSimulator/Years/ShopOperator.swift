@@ -17,13 +17,18 @@ struct ShopOperator {
 
     private let chain: ShopChain
     private let clients: ShopClients
+    private let counters: ShopCounters
     private let retentionDays: Int
     private var random: SeededGenerator
     /// By the number of the restore, and by server.
     private var images: [Int: [Int: Image]] = [:]
     private var cluster: Cluster { chain.cluster }
 
-    init(_ chain: ShopChain, _ clients: ShopClients, retentionDays: Int, seed: UInt64) {
+    init(
+        _ chain: ShopChain, _ clients: ShopClients, counters: ShopCounters, retentionDays: Int,
+        seed: UInt64
+    ) {
+        self.counters = counters
         (self.chain, self.clients, self.retentionDays) = (chain, clients, retentionDays)
         random = SeededGenerator(seed: seed)
     }
@@ -35,13 +40,20 @@ struct ShopOperator {
         try define(ShopClients.orders, orders, retention: retention)
         try define(ShopClients.customers.namespace, Self.customerPolicy, retention: retention)
         try define(ShopClients.offers.namespace, Self.customerPolicy, retention: .forever)
+        try define(
+            ShopClients.holds.namespace, Self.customerPolicy,
+            retention: period.map(Retention.expiredKeys) ?? .forever)
+        let seats = NamespacePolicy(audience: .site, writers: .any, merge: .counter)
+        try define(ShopCounters.namespace, seats, retention: retention)
     }
 
     /// The connected servers must have converged, unless the event fixes a clock.
     mutating func perform(_ event: FaultCalendar.Event) throws {
         switch event {
         case .depart:
-            try writeUnplugged(at: chain.absentServer) { try chain.switchOff(chain.absentServer) }
+            try writeUnplugged(at: chain.absentServer, isRestored: false) {
+                try chain.switchOff(chain.absentServer)
+            }
         case .comeBack: cluster.servers.start(chain.absentServer)
         case .cutWAN: cluster.network.conditions.partitionedSites = [pick(ShopChain.shops)]
         case .healWAN:
@@ -95,11 +107,14 @@ struct ShopOperator {
     }
 
     /// Has a shop's server take writes that no other server sees for now.
-    private func writeUnplugged(at node: SimulatedNode, then: () throws -> Void = {}) throws {
+    private func writeUnplugged(
+        at node: SimulatedNode, isRestored: Bool, then: () throws -> Void = {}
+    ) throws {
         cluster.network.unplug(node)
         try clients.takeOrders(at: node)
         for _ in 0..<3 { try clients.updateCustomers(at: node) }
         try clients.updateOffer(at: node)
+        try counters.tradeUnplugged(at: node, isRestored: isRestored)
         cluster.network.severLinks(of: node, reason: "unplugged")
         try then()
         cluster.network.plugIn(node)
@@ -112,8 +127,9 @@ struct ShopOperator {
         if node.site == "centre" {
             // The retention period restarts for the records that the centre receives again.
             clients.oracle.postponeDeadlines(days: retentionDays)
+            counters.postponeRemovals()
         } else {
-            try writeUnplugged(at: node)
+            try writeUnplugged(at: node, isRestored: true)
         }
     }
 
@@ -159,5 +175,6 @@ struct ShopOperator {
         }
         // The successor counts the retention period from its own first day.
         clients.oracle.postponeDeadlines(days: retentionDays)
+        counters.postponeRemovals()
     }
 }

@@ -6,14 +6,15 @@ internal import MeshRules
 internal import MeshSQLite
 internal import MeshStore
 
-/// Runs a small chain of shops for years, on the real engine and store, under `RetentionOracle`.
+/// Runs a small chain of shops for years, on the real engine and store, under `RetentionOracle`
+/// and `CounterOracle`.
 ///
 /// Every night one server reboots, in turn. `FaultCalendar` has the faults.
 package final class YearsSimulation {
     package struct Options: Sendable {
         /// At least 9 retention periods, and at least 120.
         package var days = 3650
-        /// The retention period of orders and customers; at least 8.
+        /// The retention period of orders, customers, holds and counters; at least 8.
         package var retentionDays = 90
         /// For each shop.
         package var ordersPerDay = 2
@@ -45,6 +46,12 @@ package final class YearsSimulation {
         case consumerResets = "consumer-resets"
         case tombstonesLeft = "tombstones-left"
         case removalsPostponed = "removals-postponed"
+        case holdsExpired = "holds-expired"
+        case holdsLeft = "holds-left"
+        case seatsSold = "seats-sold"
+        case seatsSoldOffline = "seats-sold-offline"
+        case oldSeatsRefused = "old-seats-refused"
+        case countersRemoved = "counters-removed"
     }
 
     package struct Report: Sendable {
@@ -63,6 +70,7 @@ package final class YearsSimulation {
     private let calendar: FaultCalendar
     private let chain: ShopChain
     private let clients: ShopClients
+    private let counters: ShopCounters
     private var shopOperator: ShopOperator
     private var workers = RetentionWorkers()
     private var consumer = ArchiveConsumer()
@@ -84,8 +92,10 @@ package final class YearsSimulation {
         let lineageLengthMax = min(RuleLimits.lineageLengthMax, options.days / 20)
         chain = ShopChain(seed: random.next(), lineageLengthMax: lineageLengthMax)
         clients = ShopClients(chain, options, seed: random.next())
+        counters = ShopCounters(chain, period: options.retentionDays, seed: ~seed)
         shopOperator = ShopOperator(
-            chain, clients, retentionDays: options.retentionDays, seed: random.next())
+            chain, clients, counters: counters, retentionDays: options.retentionDays,
+            seed: random.next())
         (self.options, self.random) = (options, random)
     }
 
@@ -99,6 +109,8 @@ package final class YearsSimulation {
             report.counts[.tombstonesLeft] =
                 try chain.store(of: chain.centre).reader.liveCount(in: ShopClients.customers)
                 - values.values.joined().count
+            report.counts[.holdsLeft] =
+                try chain.store(of: chain.centre).reader.liveCount(in: ShopClients.holds)
         } catch {
             report.failure = "day \(clients.oracle.today): \(error)"
             for node in chain.cluster.fleet.nodes { keepFiles(of: node, as: "failed-\(node.name)") }
@@ -106,6 +118,10 @@ package final class YearsSimulation {
         report.counts[.consumerResets] = consumer.resets
         report.counts[.removalsPostponed] = clients.oracle.postponedCount
         report.counts.merge(clients.counts, uniquingKeysWith: +)
+        report.counts.merge(counters.counts, uniquingKeysWith: +)
+        if report.failure == nil, counters.counts[.countersRemoved, default: 0] == 0 {
+            report.failure = "no counter was removed"
+        }
         return report
     }
 
@@ -124,6 +140,7 @@ package final class YearsSimulation {
         chain.cluster.log.isVerbose = options.verboseDays.contains(day)
         consumer.isVerbose = chain.cluster.log.isVerbose
         clients.oracle.today = day
+        counters.beginDay(day)
         chain.beginDay(day, wereSuspended: options.suspends)
         if let event = calendar.events[day] {
             if options.isVerbose { print("day \(day): \(event)") }
@@ -134,6 +151,7 @@ package final class YearsSimulation {
         try chain.runUntilLinked()
         try writeDailyLoad()
         try work(for: .milliseconds(200))
+        for shop in ShopChain.shops { try counters.restock(shop) }
         try work(for: .milliseconds(200))
         if chain.wrongClock != nil {
             // Expiry may pause, and servers may disagree about what has expired.
@@ -162,9 +180,11 @@ package final class YearsSimulation {
         let servers = chain.running.filter { $0.site != "centre" }
         for shop in ShopChain.shops {
             try clients.takeOrders(at: pick(servers.filter { $0.site == shop }))
+            try counters.trade(at: shop)
         }
         // What the first central server writes may be cut off by its revocation.
         try clients.updateCustomers(at: pick(chain.running.filter { $0 !== chain.firstCentre }))
+        try clients.renewHolds(at: servers[clients.oracle.today % servers.count])
     }
 
     private func pick(_ nodes: [SimulatedNode]) -> SimulatedNode {
@@ -231,6 +251,7 @@ package final class YearsSimulation {
             try clients.oracle.check(
                 archive: consumer.archive, mirror: consumer.mirror, against: centreView)
         }
+        try counters.audit()
         clients.adoptCustomers(of: centreView)
         report.counts[.audits, default: 0] += 1
         return centreView

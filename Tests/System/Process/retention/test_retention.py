@@ -109,7 +109,6 @@ class Expiry(Site):
         self.assertNotIn("retain", policy(self.centre, "orders"))
         for period in ("400", "0d", "1y", "-3d", "+3d", "1.5d", "50000d", "d"):
             self.assertIn("--retain must be", self.create("x", "log", f"--retain={period}", check=False).stderr, period)
-        self.assertIn("counters", self.create("x", "counter", "--retain=9d", check=False).stderr)
 
     def test_a_centre_without_peers_does_not_trust_its_clock(self):
         self.create("orders", "log", "--retain=400d")

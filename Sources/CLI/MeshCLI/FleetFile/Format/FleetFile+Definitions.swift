@@ -19,6 +19,7 @@ extension FleetFile.Namespace {
                 try policy.applying([name: try option.text()], prefix: "")
             }
         }
+        statesRetention = members["retain"] != nil
         index = try members["index"].map(Self.index)
         guard let document = members["schema"] else { return }
         guard policy.policy.merge != .counter else {

@@ -25,10 +25,17 @@ struct NamespaceSection: FleetSection {
         }
     }
 
-    /// The options that a file would state. A counter's period has no effect, and cannot be stated.
-    private static func settings(of document: PolicyDocument) -> PolicySettings {
-        var settings: PolicySettings = document.settings
-        if settings.policy.merge == .counter { settings.retention = .forever }
+    /// A file that omits `retain` gives a new namespace the default for expired keys. It neither
+    /// adds that default to an existing namespace nor takes it away.
+    private static func settings(of wanted: FleetFile.Namespace, replacing old: PolicyDocument?)
+        -> PolicySettings
+    {
+        var settings: PolicySettings = wanted.policy
+        if wanted.statesRetention { return settings }
+        guard let old else { return settings.withDefaultRetention }
+        if old.retention.expiredKeysPeriod != nil, settings.policy.merge.supportsExpiry {
+            settings.retention = .defaultForExpiry
+        }
         return settings
     }
 
@@ -44,8 +51,7 @@ struct NamespaceSection: FleetSection {
 
     func export(into file: inout FleetFile) {
         for policy in policies {
-            file.namespaces[policy.namespace] = FleetFile.Namespace(
-                policy: Self.settings(of: policy))
+            file.namespaces[policy.namespace] = FleetFile.Namespace(policy: policy.settings)
             if !isSettled(policy) { Console.report("! \(Self.doubt(about: policy))") }
         }
     }
@@ -77,14 +83,14 @@ struct NamespaceSection: FleetSection {
 
     private func step(_ name: String, toward wanted: FleetFile.Namespace) async throws -> FleetStep?
     {
-        let new: PolicySettings = wanted.policy
+        let new: PolicySettings = Self.settings(of: wanted, replacing: heads[name]?.first)
         guard let old = heads[name]?.first else {
             return step(.add, name, detail: new.summary, signing: new)
         }
         guard old.retention != .dropped else {
             throw FleetFileError("'\(name)' was dropped; use another name", line: wanted.line)
         }
-        if Self.settings(of: old) == new, isSettled(old) { return nil }
+        if old.settings == new, isSettled(old) { return nil }
         // Nothing was purged under a policy that is not settled, so its period counts as new.
         var effective: PolicySettings = old.settings
         if !isSettled(old) { effective.retention = .forever }
