@@ -173,6 +173,20 @@ extension Store {
         #expect(try chain.values() == [nil, 0, 0])
     }
 
+    @Test func `a counter waits for an offline server that inherited its rights`() async throws {
+        _ = try await chain.serverA.add("k", 5, "delivery")
+        try await chain.sync()
+        let servers: [RightsDirectory.Server] = [
+            RightsDirectory.Server(chain.serverA.reader.author.node, .former),
+            RightsDirectory.Server(chain.serverB.reader.author.node, .alive),
+        ]
+        chain.centre.reader.rights.apply(.site("s1", servers))
+        try chain.runRounds(20, offline: chain.serverB)
+        #expect(try chain.values() == [5, 5, 5])
+        try chain.runRounds(1)
+        #expect(try chain.values() == [nil, 5, 5])
+    }
+
     @Test func `a writer that has just returned gets a round to send its sale`() async throws {
         _ = try await chain.serverA.add("k", 5, "delivery")
         _ = try await chain.serverB.add("k", -1, "sent")
