@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import MeshCore
+import MeshCrypto
 import MeshReplication
 import MeshRules
 import MeshStore
@@ -33,7 +34,9 @@ import Testing
 
     private func add(_ keys: [String]) async throws {
         let writes: [Write] = try keys.map { Write(.increment(6), try RecordKey($0)) }
-        _ = try await store.writer.write(WriteRequest(scope: scope, writes: writes))
+        var request = WriteRequest(scope: scope, writes: writes)
+        request.idempotency = (keys[0], Blake2b.hash(Array(keys[0].utf8)))
+        _ = try await store.writer.write(request)
     }
 
     private func rights(of node: NodeID, to key: String) throws -> Int64 {
