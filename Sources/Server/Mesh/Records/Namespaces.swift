@@ -21,9 +21,12 @@ package struct Namespaces: Sendable {
     /// Makes the check of a policy's predecessors and its write one step.
     private let submissions: AsyncSemaphore = AsyncSemaphore(permits: 1)
 
-    package func list(where isVisible: (String) -> Bool) throws -> NamespacesView {
-        NamespacesView(
-            namespaces: try store.policies.all().filter { isVisible($0.namespace) }.map {
+    package func list(as access: Access) throws -> NamespacesView {
+        let seesAll: Bool = access.mayRead(NamespacePolicy.meshNamespace)
+        let policies: [KnownPolicy] = try store.policies.all()
+            .filter { seesAll || access.mayReadPart(of: $0.namespace) }
+        return NamespacesView(
+            namespaces: try policies.map {
                 var view = view($0.namespace, $0.policy)
                 (view.id, view.current) = ($0.id.description, $0.isCurrent)
                 view.ack = $0.document.ackLevel.name
@@ -31,8 +34,10 @@ package struct Namespaces: Sendable {
                 view.retain = $0.document.retention.period?.description
                 view.retainExpired = $0.document.retention.expiredKeysPeriod?.description
                 view.dropped = $0.document.retention == .dropped ? true : nil
-                if $0.isCurrent {
+                if $0.isCurrent, access.mayRead($0.namespace) {
                     view.unlimitedBytesPerDay = growth.unlimitedGrowth(under: $0.document)
+                }
+                if $0.isCurrent {
                     view.concurrent = concurrentPolicies(with: $0.document)
                     view.obstacle = try RetentionStatus(store: store)
                         .obstacle(in: $0.namespace, isDropped: view.dropped == true)

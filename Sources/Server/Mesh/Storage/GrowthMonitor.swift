@@ -43,8 +43,8 @@ final class GrowthMonitor: Sendable {
         var growth: ScopeGrowth = scopes.withLock { $0[scope] } ?? ScopeGrowth()
         guard growth.needsSample(count: count, on: day) else { return growth }
         try store.read { try growth.sample(scope, in: $0, on: day) }
-        // A known scope is updated only by the daily pass, which may be running now.
-        scopes.withLock { all in all[scope] = all[scope] ?? growth }
+        // The daily pass may have extended the history meanwhile.
+        scopes.withLock { $0[scope, default: ScopeGrowth()].adoptSample(of: growth) }
         return growth
     }
 

@@ -50,6 +50,13 @@ struct ScopeGrowth: Codable, Sendable {
         abs(day - sampledOn) >= 7 || count / 2 >= countWhenSampled || count < countWhenSampled / 2
     }
 
+    mutating func adoptSample(of other: ScopeGrowth) {
+        sampledOn = other.sampledOn
+        countWhenSampled = other.countWhenSampled
+        bytesPerRecord = other.bytesPerRecord
+        content = other.content
+    }
+
     /// Reads live records at even distances in the newest logs.
     mutating func sample(_ scope: Scope, in snapshot: any RecordSnapshot, on day: Int) throws {
         let logs = try snapshot.heads(in: scope, limit: Self.logsSampled)

@@ -14,8 +14,7 @@ struct NamespaceResource: Sendable {
     let notices: SiteNotices
 
     func list(_ call: Call) throws -> Response {
-        let seesAll = call.access.mayRead(NamespacePolicy.meshNamespace)
-        return try .json(try service.list { seesAll || call.access.mayReadPart(of: $0) })
+        try .json(try service.list(as: call.access))
     }
 
     func define(_ call: Call) async throws -> Response {

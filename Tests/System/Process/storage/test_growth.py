@@ -26,6 +26,14 @@ def orders(server):
     return json.loads(server.ctl("namespace", "show", "orders", "-o", "json").stdout)
 
 
+def listed_for(server, name, grant):
+    path = server.sandbox.path / f"{name}.token"
+    server.ctl("token", "create", f"--name={name}", f"--allow={grant}", f"--out={path}")
+    headers = {"Authorization": f"Bearer {path.read_text().strip()}"}
+    (namespace,) = server.http("GET", "/v1/namespaces", headers=headers).json()["namespaces"]
+    return namespace
+
+
 def sell_for_weeks(shop):
     """The shop is offline, and is switched off every night."""
     for day in range(-DAYS, 0):
@@ -61,6 +69,8 @@ def test_the_centre_warns_of_a_filling_disk_until_retention_is_set(mesh):
         assert "meshctl namespace set orders --retain" in issue["advice"]
         assert orders(shop)["scopes"][0]["bytes_per_day"] == pytest.approx(ORDERS * ORDER_BYTES, rel=0.05)
         assert "orders: grows without a limit" in shop.ctl("namespace", "list").stderr
+        assert "unlimited_bytes_per_day" in listed_for(shop, "office", "orders:r")
+        assert "unlimited_bytes_per_day" not in listed_for(shop, "guest", "orders:r:guest/")
 
         eventually(lambda: sum(one["records"] for one in orders(centre)["scopes"]) == DAYS * ORDERS, "the orders")
         assert orders(centre)["scopes"][0]["bytes"] == pytest.approx(DAYS * ORDERS * ORDER_BYTES, rel=0.05)
