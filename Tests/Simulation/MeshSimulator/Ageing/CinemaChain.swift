@@ -22,7 +22,8 @@ final class CinemaChain {
     let usage: any UsageMeter
     private let reboots: Int
     private let workload: CinemaWorkload
-    private var workers = RetentionWorkers()
+    /// Each server has its own, by index, so that `kill` frees no other server's memory.
+    private var workers: [Int: RetentionWorkers] = [:]
     private var showCount: Int = 0
     private var week: Int = 0
 
@@ -90,10 +91,7 @@ final class CinemaChain {
             week += 1
             requests.append(try workload.release(week, at: shops.trueTime))
         }
-        for cinema in cinemas {
-            let old: Int? = today > 1 ? today - 1 : nil
-            requests.append(try workload.open(showCount, removing: old, at: cinema[0].site))
-        }
+        for cinema in cinemas { requests.append(try workload.open(showCount, at: cinema[0].site)) }
         for request in requests { try shops.write(request, at: shops.centre) }
         try converge()
         if today > 0 { try sell(today) }
@@ -152,13 +150,15 @@ final class CinemaChain {
 
     /// Runs the retention that is due.
     func purge(at node: SimulatedNode) throws {
-        try workers.run(at: node, of: cluster.servers, now: cluster.scheduler.now) {}
+        var worker: RetentionWorkers = workers[node.index] ?? RetentionWorkers()
+        try worker.run(at: node, of: cluster.servers, now: cluster.scheduler.now) {}
+        workers[node.index] = worker
     }
 
     /// Ends a process without touching its disk, and releases all that refers to it.
     func kill(_ node: SimulatedNode) {
         cluster.servers.kill(node)
-        workers = RetentionWorkers()
+        workers[node.index] = nil
     }
 
     // MARK: Time

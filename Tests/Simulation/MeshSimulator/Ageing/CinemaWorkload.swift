@@ -8,7 +8,8 @@ internal import MeshTrust
 
 /// The namespaces and requests of the manual's page "A cinema".
 struct CinemaWorkload {
-    static let retentionDays: UInt32 = 400
+    private static let period: Retention =
+        RetentionPeriod("400d").map { Retention.period($0) } ?? .forever
 
     private static let policies: [(name: String, policy: NamespacePolicy)] = [
         ("menu", NamespacePolicy(audience: .all, writers: .central, merge: .register)),
@@ -23,10 +24,10 @@ struct CinemaWorkload {
     let seatCount: Int
 
     func namespaces(at now: UInt64) throws -> WriteRequest {
-        let period = RetentionPeriod(seconds: Self.retentionDays * 86_400)
-        let retention: Retention = period.map(Retention.period) ?? .forever
         var writes: [Write] = []
         for (name, policy) in Self.policies {
+            let ofRegister: Retention = policy.writers == .central ? .forever : .defaultForExpiry
+            let retention: Retention = policy.merge == .register ? ofRegister : Self.period
             let document = trust.policy(policy, of: name, retention: retention, created: now)
             writes.append(Write(.put, try NamespacePolicy.key(of: name), body: document.encoded))
         }
@@ -50,10 +51,8 @@ struct CinemaWorkload {
             writes: [Write(.put, key, body: trust.sign(release).encoded)])
     }
 
-    /// Opens a show. If `removing` names an old one, it is deleted from the programme.
-    func open(_ show: Int, removing old: Int?, at site: String) throws -> WriteRequest {
-        var shows: [Write] = [try put("\(show)", #"{"film":"Metropolis","cents":1200}"#)]
-        if let old { shows.append(Write(.delete, try RecordKey("\(old)"), body: [])) }
+    func open(_ show: Int, at site: String) throws -> WriteRequest {
+        let shows: [Write] = [try put("\(show)", #"{"film":"Metropolis","cents":1200}"#)]
         let seats: [Write] = try (0..<seatCount).map {
             Write(.increment(1), try RecordKey("\(show)/\($0)"))
         }
