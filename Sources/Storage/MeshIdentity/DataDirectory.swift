@@ -330,7 +330,8 @@ package struct DataDirectory: Sendable {
         defer { if folder >= 0 { close(folder) } }
         // EINVAL comes from a file system that does not sync folders.
         guard folder >= 0, sync(folder) == 0 || errno == EINVAL else {
-            throw DirectoryError.system("\(parent) cannot be synced")
+            // The file has been replaced, so this must not pass for a full disk's refusal.
+            throw DirectoryError.unusable(SystemError("\(parent) cannot be synced").description)
         }
     }
 

@@ -133,6 +133,8 @@ package final class IndexFollower: Sendable {
             for (name, position) in slice.positions { state.indexes[name]?.position = position }
         }
         if slice.isExhausted { setStale(false, namespace) }
+        // An index that this slice has brought to the feed's end gets no slice of its own.
+        for name in slice.positions.keys where !lags(name) { setStale(false, name) }
         return slice.isExhausted ? nil : slice.positions[namespace]
     }
 

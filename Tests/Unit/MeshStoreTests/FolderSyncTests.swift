@@ -16,8 +16,9 @@ import Testing
         }
     }
 
-    @Test func `a file whose folder fails to sync is not reported as written`() {
-        let error = #expect(throws: DirectoryError.self) { try write(failingWith: EIO) }
+    @Test(arguments: [EIO, ENOSPC])
+    func `a file whose folder fails to sync is not reported as written`(code: CInt) {
+        let error = #expect(throws: DirectoryError.self) { try write(failingWith: code) }
         #expect(error?.description.contains("cannot be synced") == true)
     }
 

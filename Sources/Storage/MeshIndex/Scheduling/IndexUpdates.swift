@@ -28,7 +28,8 @@ package struct IndexUpdates: Sendable {
                 _ = try follower.completeIndex(spec)
             }
             do { try await catchUp(namespace) } catch  where StoreError(error) == .diskFull {
-                // The index is now marked as stale, and the result will say so.
+                // The query goes on only if its result will say that the index is stale.
+                guard follower.index(of: namespace)?.isStale == true else { throw error }
             }
             if follower.index(of: namespace)?.isComplete == true { break }
         }

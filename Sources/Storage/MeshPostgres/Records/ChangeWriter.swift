@@ -289,7 +289,6 @@ final class ChangeWriter {
         session.queue("UPDATE holdfast.store SET \(assignment) WHERE store = \(session.store)")
     }
 
-    /// Gives the change feed a new ID (epoch), which invalidates all earlier cursors.
     private func beginFeedEpoch(_ epochID: [UInt8], _ keepsEarlier: Bool) {
         if !keepsEarlier {
             session.queue("DELETE FROM holdfast.epoch WHERE store = \(session.store)")
