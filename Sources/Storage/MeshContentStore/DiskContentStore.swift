@@ -192,8 +192,12 @@ package final class DiskContentStore: ContentStore {
 
     /// Writes a chunk to every position at which it occurs. Call `endWrites` after a run of writes.
     package func write(_ manifest: Digest, _ chunkIndex: Int, bytes: [UInt8]) -> Bool {
-        trees[manifest].map { write(bytes, as: chunkIndex, of: $0) } ?? false
+        writer.lastError = 0
+        return trees[manifest].map { write(bytes, as: chunkIndex, of: $0) } ?? false
     }
+
+    /// The `errno` with which `write` has just failed, or 0 if no system call was the cause.
+    package var writeError: CInt { writer.lastError }
 
     func write(_ bytes: [UInt8], as chunkIndex: Int, of tree: Tree) -> Bool {
         for position in tree.layout.positions[chunkIndex] {

@@ -42,6 +42,8 @@ final class TreeWriter {
     private var dirtyPaths: [String] = []
     private var dirtyBytes: Int = 0
     private var pathsInFlight: [String] = []
+    /// The `errno` of the last call that failed to open or write a file.
+    var lastError: CInt = 0
 
     init(stamps: StampTable) { self.stamps = stamps }
 
@@ -63,13 +65,13 @@ final class TreeWriter {
             try? TreeFile.makeFolder(DataDirectory.folder(of: path))
             descriptor = open(path, flags, 0o644)
         }
-        guard descriptor >= 0 else { return false }
+        guard descriptor >= 0 else { return fail() }
         let byteCount: UInt64 = tree.layout.manifest.files[index].byteCount
         var stamp = FileStamp(descriptor: descriptor)
         if stamp?.byteCount != byteCount {
             guard ftruncate(descriptor, off_t(byteCount)) == 0 else {
-                close(descriptor)
-                return false
+                defer { close(descriptor) }
+                return fail()
             }
             stamp = FileStamp(descriptor: descriptor)
         }
@@ -106,9 +108,9 @@ final class TreeWriter {
     func write(_ bytes: [UInt8], at position: Layout.Position, of tree: DiskContentStore.Tree)
         -> Bool
     {
-        guard openFile(position.file, of: tree), let file = current,
-            TreeFile.write(bytes, to: file.descriptor, offset: position.offset)
-        else { return false }
+        guard openFile(position.file, of: tree), let file = current else { return false }
+        guard TreeFile.write(bytes, to: file.descriptor, offset: position.offset)
+        else { return fail() }
         if dirtyPaths.last != file.path { dirtyPaths.append(file.path) }
         dirtyBytes += bytes.count
         let isBatchFull: Bool =
@@ -139,9 +141,9 @@ final class TreeWriter {
 
     /// Returns false if the disk failed to write the previous batch.
     private func writeBack() -> Bool {
-        let failed: [String] = pathsInFlight.filter { !Self.flush($0, Self.waitFlag) }
+        let failed: [String] = pathsInFlight.filter { !flush($0, Self.waitFlag) }
         // Waiting for these files reports their errors.
-        for path in dirtyPaths { _ = Self.flush(path, Self.writeFlag) }
+        for path in dirtyPaths { _ = flush(path, Self.writeFlag) }
         pathsInFlight = dirtyPaths
         dirtyPaths = []
         dirtyBytes = 0
@@ -153,12 +155,17 @@ final class TreeWriter {
     }
 
     /// A file that has moved, or a system without the call, is no failure: `sync` still follows.
-    private static func flush(_ path: String, _ flag: CUnsignedInt) -> Bool {
+    private func flush(_ path: String, _ flag: CUnsignedInt) -> Bool {
         let descriptor: CInt = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
         guard descriptor >= 0 else { return true }
         defer { close(descriptor) }
-        guard let syncFileRange, syncFileRange(descriptor, 0, 0, flag) != 0 else { return true }
-        return ![EIO, ENOSPC, EDQUOT].contains(errno)
+        guard let call = Self.syncFileRange, call(descriptor, 0, 0, flag) != 0 else { return true }
+        return ![EIO, ENOSPC, EDQUOT].contains(errno) || fail()
+    }
+
+    private func fail() -> Bool {
+        lastError = errno
+        return false
     }
 
     /// The kernel reports a failed write only once, and keeps the lost bytes in its cache. So the

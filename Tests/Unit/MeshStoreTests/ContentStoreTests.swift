@@ -117,6 +117,22 @@ import Testing
         try FileManager.default.removeItem(atPath: root)
     }
 
+    @Test func `keeps the cause of a failed write`() throws {
+        try Sodium.start()
+        let store = try DiskContentStore(root: root, reserve: 0)
+        let files = release(["a": [1]])
+        try download(store, files, atMost: 0)
+        let path: String = try #require(store.trees[files.id]).filePath(0)
+        try FileManager.default.removeItem(atPath: path)
+        try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: false)
+        #expect(!store.write(files.id, 0, bytes: [1]))
+        errno = ENOSPC
+        #expect(store.writeError == EISDIR)
+        #expect(!store.write(release(["b": [2]]).id, 0, bytes: [2]))
+        #expect(store.writeError == 0)
+        try FileManager.default.removeItem(atPath: root)
+    }
+
     @Test func `hard-links identical files, and reuses stored chunks`()
         throws
     {

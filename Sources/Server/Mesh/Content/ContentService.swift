@@ -224,10 +224,10 @@ package struct ContentService: Sendable {
                 case .stored: break
                 case .corrupt(let cause): throw reject(cause, from: sender)
                 case .unwritable:
-                    let cause = SystemError("a release's file")
+                    let isFull: Bool = SystemError.meansNoSpace(contentStore.writeError)
                     let name: String = layout.describe(chunk: index)
                     let failure = MeshError(
-                        cause.isOutOfSpace ? .diskFull : .releaseRefused,
+                        isFull ? .diskFull : .releaseRefused,
                         "could not write \(name); check the server's disk and its free space")
                     queue.store.report(operation: "store an uploaded chunk", error: failure)
                     throw failure
