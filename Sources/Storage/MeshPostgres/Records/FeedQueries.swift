@@ -83,14 +83,19 @@ struct FeedQueries {
     }
 
     /// Ends the current epoch at `feedEnd`. The most recent epochs are kept, so that their cursors
-    /// can resume. `term` orders those that have the same `start`.
+    /// can resume. `term` orders those that have the same `start`. It counts up to 0, because
+    /// 0.4.0 stores the lease's number there, and the epoch of its takeover must sort last.
     func beginEpoch(_ name: [UInt8], at feedEnd: FeedPosition) {
         let store: SQL = session.store
         session.queue(
             """
-            INSERT INTO holdfast.epoch
-            SELECT \(store), \(name), \(feedEnd.column), coalesce(max(term), 0) + 1
-            FROM holdfast.epoch WHERE store = \(store) ON CONFLICT DO NOTHING
+            UPDATE holdfast.epoch SET term = term - 1 - (
+                SELECT max(term) FROM holdfast.epoch WHERE store = \(store)) WHERE store = \(store)
+            """)
+        session.queue(
+            """
+            INSERT INTO holdfast.epoch VALUES(\(store), \(name), \(feedEnd.column), 0)
+            ON CONFLICT DO NOTHING
             """)
         session.queue(
             """
