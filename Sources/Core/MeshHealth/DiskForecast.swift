@@ -4,7 +4,7 @@
 package struct DiskForecast: Sendable {
     /// A growing scope whose records a retention period removes, or would remove.
     package struct Source: Sendable {
-        let namespace: String
+        package let namespace: String
         package let bytesPerDay: Double
         package let hasPeriod: Bool
         /// For how many more days it grows; nil if no end is in sight.

@@ -25,6 +25,7 @@ package struct Namespaces: Sendable {
         let seesAll: Bool = access.mayRead(NamespacePolicy.meshNamespace)
         let policies: [KnownPolicy] = try store.policies.all()
             .filter { seesAll || access.mayReadPart(of: $0.namespace) }
+        let unlimited: [String: Int] = growth.unlimitedGrowth(under: policies)
         return NamespacesView(
             namespaces: try policies.map {
                 var view = view($0.namespace, $0.policy)
@@ -35,7 +36,7 @@ package struct Namespaces: Sendable {
                 view.retainExpired = $0.document.retention.expiredKeysPeriod?.description
                 view.dropped = $0.document.retention == .dropped ? true : nil
                 if $0.isCurrent, access.mayRead($0.namespace) {
-                    view.unlimitedBytesPerDay = growth.unlimitedGrowth(under: $0.document)
+                    view.unlimitedBytesPerDay = unlimited[$0.namespace]
                 }
                 if $0.isCurrent {
                     view.concurrent = concurrentPolicies(with: $0.document)

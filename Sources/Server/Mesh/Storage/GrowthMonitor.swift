@@ -48,17 +48,21 @@ final class GrowthMonitor: Sendable {
         return growth
     }
 
-    /// The bytes a day that a namespace keeps for ever for lack of a period; nil if none are known.
-    func unlimitedGrowth(under document: PolicyDocument) -> Int? {
-        let rates: [Double] = sources(under: document).filter { !$0.hasPeriod }.map(\.bytesPerDay)
-        return rates.isEmpty ? nil : Int(clampingBytes: rates.reduce(0, +))
+    /// The bytes a day that each namespace is known to keep for ever for lack of a period.
+    func unlimitedGrowth(under policies: [KnownPolicy]) -> [String: Int] {
+        let rates = sources(under: policies).filter { !$0.hasPeriod }
+            .map { ($0.namespace, $0.bytesPerDay) }
+        return Dictionary(rates, uniquingKeysWith: +).mapValues { Int(clampingBytes: $0) }
     }
 
-    private func sources(under document: PolicyDocument) -> [DiskForecast.Source] {
-        guard document.retention != .dropped else { return [] }
+    private func sources(under policies: [KnownPolicy]) -> [DiskForecast.Source] {
+        var documents: [String: PolicyDocument] = [:]
+        for policy in policies where policy.isCurrent && policy.document.retention != .dropped {
+            documents[policy.namespace] = policy.document
+        }
         let day: Int = today
         return scopes.withLock { $0 }.compactMap { scope, growth in
-            scope.namespace == document.namespace ? growth.source(under: document, on: day) : nil
+            documents[scope.namespace].flatMap { growth.source(under: $0, on: day) }
         }
     }
 
@@ -126,8 +130,7 @@ final class GrowthMonitor: Sendable {
         var result: DiskForecast? = predict(from: [])
         // The records of a database server are on another disk.
         if result != nil, store.leasedStore == nil {
-            let policies: [KnownPolicy] = try store.policies.all().filter(\.isCurrent)
-            result = predict(from: policies.flatMap { sources(under: $0.document) })
+            result = predict(from: sources(under: try store.policies.all()))
         }
         lastForecast.withLock { $0 = result }
     }
