@@ -27,6 +27,8 @@ private struct Chain {
     let centre: Store
     let serverA: Store
     let serverB: Store
+    /// Whether A has left the mesh.
+    var isAFormer: Bool = false
     var stores: [Store] { [centre, serverA, serverB] }
 
     init() async throws {
@@ -63,6 +65,7 @@ private struct Chain {
             PurgeConditions.Server(
                 node: $0.reader.author.node, site: "s1", isCentral: false, wireVersion: wireVersion)
         }
+        if isAFormer { conditions.formerServers = [conditions.servers.removeFirst()] }
         var purger = Purger(server.writer)
         try purger.run(conditions) {}
     }
@@ -174,17 +177,33 @@ extension Store {
     }
 
     @Test func `a counter waits for an offline server that inherited its rights`() async throws {
+        var chain: Chain = self.chain
         _ = try await chain.serverA.add("k", 5, "delivery")
         try await chain.sync()
-        let servers: [RightsDirectory.Server] = [
-            RightsDirectory.Server(chain.serverA.reader.author.node, .former),
-            RightsDirectory.Server(chain.serverB.reader.author.node, .alive),
-        ]
-        chain.centre.reader.rights.apply(.site("s1", servers))
+        chain.isAFormer = true
         try chain.runRounds(20, offline: chain.serverB)
         #expect(try chain.values() == [5, 5, 5])
         try chain.runRounds(1)
         #expect(try chain.values() == [nil, 5, 5])
+    }
+
+    @Test func `a former holder waits for its own site, or for any central server`() {
+        let nodes: [NodeID] = chain.stores.map(\.reader.author.node)
+        var conditions = PurgeConditions()
+        conditions.formerServers = [
+            PurgeConditions.Server(node: nodes[0], site: "hq", isCentral: true, wireVersion: nil),
+            PurgeConditions.Server(node: nodes[1], site: "s1", isCentral: false, wireVersion: nil),
+        ]
+        func awaited(for site: String, isCentral: Bool = false) -> [NodeID] {
+            conditions.servers = [
+                PurgeConditions.Server(
+                    node: nodes[2], site: site, isCentral: isCentral, wireVersion: nil)
+            ]
+            return conditions.awaitedHolders { _ in false }
+        }
+        #expect(awaited(for: "s1") == [nodes[2], nodes[1]])
+        #expect(awaited(for: "s2") == [nodes[2]])
+        #expect(awaited(for: "hq2", isCentral: true) == [nodes[2], nodes[0]])
     }
 
     @Test func `a writer that has just returned gets a round to send its sale`() async throws {
@@ -238,6 +257,17 @@ extension Store {
         #expect(try chain.values() == [1, 1, 1])
         #expect(try chain.centre.reader.liveCount(in: holds) == 1)
         #expect(chain.centre.reader.purging.obstacle(in: "stock") != nil)
+    }
+
+    @Test func `an obstacle is reported only once an expired key is due`() async throws {
+        try await chain.serverA.put(holds, "kept", "x")
+        try await chain.sync()
+        try chain.runRounds(8, wireVersion: 5)
+        try await expire("hold")
+        try chain.runRounds(6, wireVersion: 5)
+        #expect(chain.centre.reader.purging.obstacle(in: "holds") == nil)
+        try chain.runRounds(1, wireVersion: 5)
+        #expect(chain.centre.reader.purging.obstacle(in: "holds") != nil)
     }
 
     @Test func `expired keys go, while deleted keys and values stay`() async throws {

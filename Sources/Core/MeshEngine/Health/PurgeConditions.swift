@@ -27,6 +27,9 @@ extension PurgeConditions {
                 node: member.node, site: member.site, isCentral: member.isCentral,
                 wireVersion: Self.wireVersion(of: member, report: reports.all[member.node]))
         }
+        formerServers = members.filter(\.isFormer).map {
+            Server(node: $0.node, site: $0.site, isCentral: $0.isCentral, wireVersion: nil)
+        }
 
         // A site counts as synced if one of its servers recently had the same records as this one,
         // and none of them reports that it is corrupt, behind or cloned (`copied`).
@@ -45,7 +48,7 @@ extension PurgeConditions {
         func nodes(atSitesOf synced: [Link]) -> [NodeID] {
             Set(synced.map(\.site)).flatMap { candidates[$0] ?? [] }.map(\.node)
         }
-        let former: [NodeID] = members.filter(\.isFormer).map(\.node)
+        let former: [NodeID] = formerServers.map(\.node)
         syncedOrDeparted = Set(nodes(atSitesOf: inSync) + former + [links.own.node])
 
         // The digests of a busy site are never all equal, so a proof for one scope counts too.

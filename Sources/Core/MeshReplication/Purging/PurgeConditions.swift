@@ -28,6 +28,7 @@ package struct PurgeConditions: Sendable {
     package var clockSteadyFor = Duration.zero
     /// The other members that have neither left nor been revoked.
     package var servers: [Server] = []
+    package var formerServers: [Server] = []
     /// Servers that have left, or whose site has just proved to be in sync with this server. If
     /// this server lacks a record that they wrote, the record was superseded, not lost in transit.
     package var syncedOrDeparted: Set<NodeID> = []
@@ -39,6 +40,16 @@ package struct PurgeConditions: Sendable {
 
     package func hasAllRecords(of author: NodeID, in scope: Scope) -> Bool {
         syncedOrDeparted.contains(author) || syncedByScope[scope]?.contains(author) == true
+    }
+
+    /// The servers whose rights may have been spent without this server's knowledge. A former
+    /// server's rights pass to its site or, if it was central, possibly to another shard.
+    package func awaitedHolders(isSynced: (NodeID) -> Bool) -> [NodeID] {
+        let unsynced: [Server] = servers.filter { !isSynced($0.node) }
+        let inherited: [Server] = formerServers.filter { former in
+            unsynced.contains { $0.site == former.site || ($0.isCentral && former.isCentral) }
+        }
+        return (unsynced + inherited).map(\.node)
     }
 
     package func trustsClockFor(_ period: Duration) -> Bool {

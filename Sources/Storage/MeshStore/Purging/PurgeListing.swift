@@ -42,20 +42,11 @@ struct PurgeListing {
     func addCounters(idleFor period: Duration, syncedBefore: Set<NodeID>) throws -> Bool {
         // A corrupt record could be a cell of any counter.
         if scan.logs.contains(where: { $0.head.firstCorrupt != nil }) { return true }
+        let awaited: [UInt64] = conditions.awaitedHolders(isSynced: isUpToDate)
+            .map { CounterCell.Transfer.shortID(of: $0) }
         return try addKeys(
-            endedBy: .idleness(logEnds: scan.ends, awaited: awaitedHolders), olderThan: period,
+            endedBy: .idleness(logEnds: scan.ends, awaited: Set(awaited)), olderThan: period,
             writers: syncedWriters.intersection(syncedBefore))
-    }
-
-    /// The short IDs whose rights an unsynced server may have spent: its own, and inherited ones.
-    private var awaitedHolders: Set<UInt64> {
-        let unsynced: [NodeID] = conditions.servers.map(\.node).filter { !isUpToDate($0) }
-        let awaited: Set<UInt64> = Set(unsynced.map { CounterCell.Transfer.shortID(of: $0) })
-        let succession: RightsSuccession = writer.reader.rights.directory.succession(in: scope)
-        let others: [UInt64] = conditions.syncedOrDeparted.map {
-            CounterCell.Transfer.shortID(of: $0)
-        }
-        return awaited.union(others.filter { awaited.contains(succession.currentHolder(of: $0)) })
     }
 
     /// - Parameter writers: Only the keys that no other server has written are listed.

@@ -104,6 +104,10 @@ struct ScopePurge {
             conditions.outdatedReplica(of: scope, needing: wireVersion)
             .map(PurgeState.Obstacle.outdated)
             ?? (isClockUntrusted ? .clock : nil)
+        if obstacle != nil, try !shouldReportObstacle(under: rule) {
+            progress.listing = PurgeProgress.Round(at: conditions.now, inputHash: inputHash)
+            return rule.interval
+        }
         report(obstacle)
         guard obstacle == nil else { return retryDelay }
         let listing = PurgeListing(
@@ -126,6 +130,19 @@ struct ScopePurge {
             progress.syncedWriters = listing.syncedWriters
         }
         return rule.interval
+    }
+
+    /// Most namespaces with the default for expired keys have no such key, so nothing is held up.
+    private func shouldReportObstacle(under rule: PurgeRule) throws -> Bool {
+        let isReported: Bool = store.purging.obstacles.withLock { $0[scope] != nil }
+        guard !isReported, let period = rule.retention.expiredKeysPeriod else { return true }
+        func isDue(_ row: StoredRow) -> Bool {
+            row.isLive && row.version.record.isExpiry && rule.age(of: row) >= period.duration
+        }
+        let scan = try ScopeScan(scope, in: store, pause: pause)
+        return try !scan.logs.allSatisfy { log, head in
+            try scan.read(log, through: head.frontier) { !$0.rows.contains(where: isDue) }
+        }
     }
 
     /// Gives the rule a `FeedTimeline`, which tells when each record arrived even if the clock was
