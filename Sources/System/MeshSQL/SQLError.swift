@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CSQLite
-public import MeshBasics
+internal import MeshBasics
 
 /// A failure that SQLite reported.
 public struct SQLError: Error, Equatable, CustomStringConvertible {
