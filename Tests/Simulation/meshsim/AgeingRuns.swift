@@ -6,6 +6,10 @@ import MeshSimulator
 
 /// `meshsim --cinemas`: prints what the servers of a chain cost in year two and in the last year.
 struct AgeingRuns: ParsableArguments {
+    private static let ratioMax: Double = 1.2
+    /// One is only a part of the memory, and the other is a single timing.
+    private static let unjudged: Set<AgeingBenchmark.Cost> = [.memoryBesideSQLite, .fillCPU]
+
     @Option(help: "Measure how this many cinemas and their centre age in --years (default 5).")
     var cinemas: Int?
     @Option(help: "With --cinemas: the seats that each opens on a simulated day.")
@@ -25,6 +29,7 @@ struct AgeingRuns: ParsableArguments {
             throw ValidationError(
                 "give 1 to 1000 cinemas, 2 to 100 years, 4 to 1000 seats and 1 to 365 reboots")
         }
+        var failures: [String] = []
         var first: [String: AgeingBenchmark.Measurement] = [:]
         try AgeingBenchmark.run(options, seed: seed, usage: ProcessUsage()) { measurement in
             let name = "year\(measurement.year)-\(measurement.server)"
@@ -33,12 +38,19 @@ struct AgeingRuns: ParsableArguments {
                 let value: Int = measurement.costs[cost] ?? 0
                 var line = "\(name) \(cost.rawValue): \(value)"
                 if let earlier = first[measurement.server]?.costs[cost] {
-                    line += String(format: " (%.2f times year 2)", Double(value) / Double(earlier))
+                    let ratio: Double = Double(value) / Double(earlier)
+                    line += String(format: " (%.2f times year 2)", ratio)
+                    if ratio > Self.ratioMax, !Self.unjudged.contains(cost) {
+                        failures.append(line)
+                    }
                 }
                 print(line)
             }
             fflush(nil)
+            if measurement.hasExpiredSeat { failures.append("\(name) has an expired seat") }
             if measurement.year == 2 { first[measurement.server] = measurement }
         }
+        for failure in failures { print("FAILED \(failure)") }
+        if !failures.isEmpty { throw ExitCode.failure }
     }
 }

@@ -3,6 +3,7 @@
 internal import CSQLite
 internal import MeshCore
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 
 /// Ages a `CinemaChain`, and measures what its servers cost after the second year and the last.
@@ -33,6 +34,8 @@ package struct AgeingBenchmark {
         package let year: Int
         package let server: String
         package var costs: [Cost: Int] = [:]
+        /// Whether a seat of the first day is still stored.
+        package var hasExpiredSeat: Bool = false
         package var files: [String: [UInt8]] = [:]
     }
 
@@ -75,6 +78,8 @@ package struct AgeingBenchmark {
         let reader: StoreReader = try shops.store(of: node).reader
         result.costs[.records] = try reader.scopes().map { try reader.liveCount(in: $0) }
             .reduce(0, +)
+        let seats = Scope(namespace: "seats", audience: .site(chain.cinemas[0][0].site))
+        result.hasExpiredSeat = try reader.get(RecordKey("1/0"), in: seats) != nil
         try shops.switchOff(node)
         result.files = node.disk.contents
         result.costs[.disk] = result.files.values.reduce(0) { $0 + $1.count }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import CSQLite
 internal import MeshCore
 internal import MeshEngine
 internal import MeshMembership
@@ -72,6 +73,7 @@ final class CinemaChain {
             let stopped: [SimulatedNode] = (isMonthOver ? [shops.centre] : []) + tills
             do {
                 for node in stopped { try shops.switchOff(node) }
+                for node in stopped where isMonthOver { try trimIdempotencyKeys(of: node) }
                 shops.beginDay(day, wereSuspended: false)
                 cluster.network.conditions.partitionedSites =
                     Self.offlineDays.contains(dayOfYear) ? [cinemas[0][0].site] : []
@@ -80,6 +82,22 @@ final class CinemaChain {
                 try work(on: day)
             } catch { throw RunFailure(reason: "day \(day): \(error)") }
         }
+    }
+
+    /// Applies the limit of idempotency keys, scaled like the seats, to a stopped server's files.
+    private func trimIdempotencyKeys(of node: SimulatedNode) throws {
+        let limit: Int = StoreLimits.idempotencyKeys / node.limits.undoDivisor
+        let sql: String = """
+            DELETE FROM idempotency
+            WHERE number BETWEEN 1 AND (SELECT max(number) FROM idempotency) - \(limit)
+            OR number BETWEEN (SELECT min(number) FROM idempotency) + \(limit) AND -1
+            """
+        let path: String = node.disk.path + "mesh.sqlite"
+        var handle: OpaquePointer?
+        defer { sqlite3_close_v2(handle) }
+        guard sqlite3_open_v2(path, &handle, SQLITE_OPEN_READWRITE, nil) == SQLITE_OK,
+            sqlite3_exec(handle, sql, nil, nil, nil) == SQLITE_OK
+        else { throw RunFailure(reason: "\(node.name): SQLite error \(sqlite3_errcode(handle))") }
     }
 
     private func work(on day: Int) throws {
@@ -97,9 +115,22 @@ final class CinemaChain {
         if today > 0 { try sell(today) }
         try expireHolds()
         try converge()
+        try awaitProofs()
         for node in shops.running { try purge(at: node) }
         try shops.centre.server?.storage.maintain(isIdle: true)
         try converge()
+    }
+
+    /// Retention needs rounds of anti-entropy with equal digests, of which a real day has many.
+    private func awaitProofs() throws {
+        let centre: SimulatedNode = shops.centre
+        let nodes = Set(shops.connected.map(\.id))
+        for _ in 0..<10 {
+            let conditions = centre.engine?.purgeConditions(now: cluster.scheduler.now)
+            if nodes.isSubset(of: conditions?.syncedOrDeparted ?? []) { return }
+            cluster.servers.post(.syncNow, to: centre)
+            try run(for: .milliseconds(400))
+        }
     }
 
     private func sell(_ show: Int) throws {

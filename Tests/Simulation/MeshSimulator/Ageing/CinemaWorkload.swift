@@ -2,6 +2,7 @@
 
 internal import MeshContent
 internal import MeshCore
+internal import MeshCrypto
 internal import MeshReplication
 internal import MeshRules
 internal import MeshTrust
@@ -10,6 +11,8 @@ internal import MeshTrust
 struct CinemaWorkload {
     private static let period: Retention =
         RetentionPeriod("400d").map { Retention.period($0) } ?? .forever
+
+    private static let seatsPerShow: Int = 200
 
     private static let policies: [(name: String, policy: NamespacePolicy)] = [
         ("menu", NamespacePolicy(audience: .all, writers: .central, merge: .register)),
@@ -51,12 +54,16 @@ struct CinemaWorkload {
             writes: [Write(.put, key, body: trust.sign(release).encoded)])
     }
 
+    /// Opens a day's seats. The programme gains a record for every `seatsPerShow` of them.
     func open(_ show: Int, at site: String) throws -> WriteRequest {
         let shows: [Write] = [try put("\(show)", #"{"film":"Metropolis","cents":1200}"#)]
         let seats: [Write] = try (0..<seatCount).map {
             Write(.increment(1), try RecordKey("\(show)/\($0)"))
         }
-        return WriteRequest(part("shows", shows, at: site), [part("seats", seats, at: site)])
+        let isListed: Bool = show * seatCount % Self.seatsPerShow < seatCount
+        return batch(
+            "open/\(site)/\(show)", part("seats", seats, at: site),
+            isListed ? [part("shows", shows, at: site)] : [])
     }
 
     /// What one of a cinema's two servers takes in a day. Together they sell half of the seats.
@@ -75,8 +82,16 @@ struct CinemaWorkload {
         return [
             WriteRequest(part("holds", holds, at: site)),
             WriteRequest(part("requests", [order], at: site)),
-            WriteRequest(part("seats", seats, at: site), [part("sales", tickets, at: site)]),
+            batch(
+                "sell/\(site)/\(show)/\(server)", part("seats", seats, at: site),
+                [part("sales", tickets, at: site)]),
         ]
+    }
+
+    private func batch(_ name: String, _ first: WriteRequest.Part, _ others: [WriteRequest.Part])
+        -> WriteRequest
+    {
+        WriteRequest(first, others, idempotency: (name, Blake2b.hash(Array(name.utf8))))
     }
 
     private func put(_ key: String, _ json: String) throws -> Write {
