@@ -38,7 +38,7 @@ struct AgeingRuns: ParsableArguments {
                 let value: Int = measurement.costs[cost] ?? 0
                 var line = "\(name) \(cost.rawValue): \(value)"
                 if let earlier = first[measurement.server]?.costs[cost] {
-                    let ratio: Double = Double(value) / Double(earlier)
+                    let ratio = Double(value) / Double(earlier)
                     line += String(format: " (%.2f times year 2)", ratio)
                     if ratio > Self.ratioMax, !Self.unjudged.contains(cost) {
                         failures.append(line)

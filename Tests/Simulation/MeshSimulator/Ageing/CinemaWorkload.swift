@@ -63,7 +63,7 @@ struct CinemaWorkload {
         let isListed: Bool = show * seatCount % Self.seatsPerShow < seatCount
         return batch(
             "open/\(site)/\(show)", part("seats", seats, at: site),
-            isListed ? [part("shows", shows, at: site)] : [])
+            and: isListed ? [part("shows", shows, at: site)] : [])
     }
 
     /// What one of a cinema's two servers takes in a day. Together they sell half of the seats.
@@ -84,11 +84,11 @@ struct CinemaWorkload {
             WriteRequest(part("requests", [order], at: site)),
             batch(
                 "sell/\(site)/\(show)/\(server)", part("seats", seats, at: site),
-                [part("sales", tickets, at: site)]),
+                and: [part("sales", tickets, at: site)]),
         ]
     }
 
-    private func batch(_ name: String, _ first: WriteRequest.Part, _ others: [WriteRequest.Part])
+    private func batch(_ name: String, _ first: WriteRequest.Part, and others: [WriteRequest.Part])
         -> WriteRequest
     {
         WriteRequest(first, others, idempotency: (name, Blake2b.hash(Array(name.utf8))))
