@@ -4,6 +4,7 @@ internal import Glibc
 public import Logging
 public import Mesh
 internal import MeshAPI
+internal import MeshBasics
 internal import MeshCore
 internal import MeshHTTPServer
 internal import MeshReplication
@@ -254,14 +255,26 @@ public struct APIServer: Sendable {
             logger.log(.diskReadOnly, "Running without the admin socket: \(refusal)")
             return await ready()
         }
-        unlink(path)
-        // Binding under this umask leaves no moment at which other users could connect.
-        let mask = umask(0o177)
-        try await serve(.unix(path: path), .operators, tls: nil) {
-            umask(mask)
-            chmod(path, 0o600)
-            await ready()
-        }
+        var isFirst: Bool = true
+        repeat {
+            unlink(path)
+            // Binding under this umask leaves no moment at which other users could connect.
+            let mask = umask(0o077)
+            do {
+                return try await serve(.unix(path: path), .operators, tls: nil) { [isFirst] in
+                    umask(mask)
+                    chmod(path, 0o600)
+                    if isFirst { await ready() }
+                }
+            } catch let error as APIError where error.isOutOfSpace {
+                umask(mask)
+                if isFirst {
+                    logger.log(.diskFull, "Waiting for space to create \(error)")
+                    await ready()
+                }
+            }
+            isFirst = false
+        } while (try? await node.clock.sleep(for: .seconds(1))) != nil
     }
 
     private func setting(_ audience: APIHandler.Audience) -> String {
@@ -312,8 +325,8 @@ public struct APIServer: Sendable {
         do {
             try await server.run(on: endpoint, ready: ready)
         } catch let error as IOError {
-            let cause = String(cString: strerror(error.errnoCode))
-            throw APIError(reason: "\(setting(audience)): \(cause)")
+            let cause = SystemError(setting(audience), code: error.errnoCode)
+            throw APIError(reason: cause.description, isOutOfSpace: cause.isOutOfSpace)
         }
     }
 }
@@ -321,6 +334,7 @@ public struct APIServer: Sendable {
 /// Why the API cannot be served.
 public struct APIError: Error, CustomStringConvertible {
     let reason: String
+    var isOutOfSpace: Bool = false
     /// A message for the operator.
     public var description: String { reason }
 }

@@ -129,11 +129,11 @@ struct TreeBuilder {
         if !isNew, status.st_nlink > 1 {
             // Another tree shares the file, and it could not be linked as intact.
             isNew = store.stamps.renew(fileAt: path) { unlink(path) }
-            guard isNew else { throw Self.unwritable(path) }
+            guard isNew else { throw .unusable("\(path) cannot be removed") }
         }
         let isHole: Bool =
             status.st_blocks == 0 && status.st_size > ContentSpecification.chunkBytesMax
-        guard store.writer.openFile(index, of: tree) else { throw Self.unwritable(path) }
+        guard store.writer.openFile(index, of: tree) else { throw unwritable(path) }
         let isKnown: Bool = store.writer.isFileTrusted && !origin.tree.isStored.isEmpty
         var offset: UInt64 = 0
         for (position, chunk) in tree.layout.manifest.files[index].chunks.enumerated() {
@@ -187,10 +187,10 @@ struct TreeBuilder {
 
     private mutating func write(_ bytes: [UInt8], as chunk: Manifest.Chunk) throws(StoreError) {
         guard let index = missing.removeValue(forKey: chunk.id) else { return }
-        guard store.write(bytes, as: index, of: tree) else { throw Self.unwritable(tree.path) }
+        guard store.write(bytes, as: index, of: tree) else { throw unwritable(tree.path) }
     }
 
-    private static func unwritable(_ path: String) -> StoreError {
-        .unusable("\(path) cannot be written: \(String(cString: strerror(errno)))")
+    private func unwritable(_ path: String) -> StoreError {
+        .unusable("\(path) cannot be written: \(String(cString: strerror(store.writeError)))")
     }
 }

@@ -15,7 +15,7 @@ from harness import ExitCode, Mesh, eventually
 from ..tooling.node import Node, problem
 
 pytestmark = pytest.mark.root
-QUERY = "menu?name=eq.tea"
+QUERY = "menu?name=eq.tea&limit=100"
 FULL = (507, "disk_full")
 
 
@@ -56,6 +56,7 @@ def disk(mesh: Mesh, request: pytest.FixtureRequest) -> Iterator[Path]:
 def shop(centre: Node, disk: Path) -> Node:
     """A server on the small disk, with one record in its index."""
     centre.ctl("index", "create", "menu", "name")
+    centre.token("analyst", "_sql:r", "*:r")
     centre.stop()
     centre.data = shutil.copytree(centre.data, disk / "data", symlinks=True)
     centre.options += ["--store-volatile", "--content-reserve=0"]
@@ -83,7 +84,9 @@ def free(disk: Path) -> None:
 def answers(server: Node) -> list[tuple[int, list[str]]]:
     """The number of teas and the warnings, by a query and by SQL."""
     query = server.get(QUERY)
-    sql = server.admin("POST", "/v1/sql", {"sql": "SELECT key FROM menu WHERE name = 'tea'"})
+    # A server that starts at its quota has no admin socket.
+    analyst = {"Authorization": "Bearer " + (server.sandbox.path / "analyst.token").read_text().strip()}
+    sql = server.post("/v1/sql", {"sql": "SELECT key FROM menu WHERE name = 'tea'"}, analyst)
     assert (query.status, sql.status) == (200, 200), (query.body, sql.body)
     return [
         (len(result[rows]), [warning["code"] for warning in result.get("warnings", [])])
@@ -108,7 +111,7 @@ def test_a_server_that_writes_up_to_its_quota_keeps_running_and_recovers(shop: N
         assert shop.stop(how) == (ExitCode.SUCCESS if how == signal.SIGTERM else -how)
         fill(disk)
         shop.start()
-        assert problem(shop.put("menu/refused", "x" * 500_000)) == FULL
+        assert problem(shop.put("menu/refused", "x" * 50_000)) == FULL
         assert [shop.get(f"menu/{number}").status for number in (0, accepted - 1, accepted)] == [200, 200, 404]
         assert shop.get("/content/web/index.html").body == b"one"
         assert [count for count, _ in answers(shop)] == [1, 1]
@@ -117,6 +120,7 @@ def test_a_server_that_writes_up_to_its_quota_keeps_running_and_recovers(shop: N
     eventually(lambda: shop.get("/readyz").status == 200, "readiness")
     assert shop.put("menu/last", {"name": "tea"}).status == 201
     assert answers(shop) == [(2, [])] * 2
+    eventually(lambda: shop.admin("GET", "/v1/status").status == 200, "the admin socket")
     log = shop.log.read_text()
     assert log.count("meshd: ready") == 1
     assert not any(code in log for code in ("database_corrupt", "disk_failed", "writes_lost")), log
@@ -149,7 +153,7 @@ def test_a_release_that_exceeds_the_quota_is_refused_as_on_a_full_disk(shop: Nod
     with (disk / "filler").open("wb") as filler:
         os.posix_fallocate(filler.fileno(), 0, 20 << 20)
     video = os.urandom(4 << 20)
-    with pytest.raises(AssertionError, match="exited 3: .*could not write"):
+    with pytest.raises(AssertionError, match="(?s)exited 3: .*could not write"):
         shop.publish({"video.mp4": video})
     free(disk)
     shop.publish({})
