@@ -16,8 +16,8 @@ import Testing
 
 /// The real server `hq/centre`, alone in its mesh, running in this process on a `ManualClock`.
 final class TestNode {
-    /// `ClientMonitor`, `IssueReporter` and `Housekeeper` sleep between their passes.
-    private static let periodicJobs = 3
+    /// `ClientMonitor`, `IssueReporter`, `Housekeeper` and `GrowthMonitor` sleep between passes.
+    private static let periodicJobs = 4
 
     let mesh: TestMesh
     private(set) var clock: ManualClock
