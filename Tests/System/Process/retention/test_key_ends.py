@@ -44,7 +44,7 @@ class Counters(Site):
             return any((event["type"], event.get("key")) == (kind, "late") for event in events)
 
         eventually(lambda: has_seen("change"), "the late sale")
-        self.assertEqual([event["value"] for event in events if event.get("key") == "late"], [{"value": 0}])
+        self.assertEqual([event["text"] for event in events if event.get("key") == "late"], ['{"value":0}'])
         self.wait_for_rows("seats", [], self.centre, self.shop)
         eventually(lambda: has_seen("expiry"), "the expiry event")
         eventually(lambda: increment(self.shop, "free", by=-1, floor=0).json()["code"] == "floor", "the refusal")
