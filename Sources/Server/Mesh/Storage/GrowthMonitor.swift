@@ -14,6 +14,8 @@ internal import Synchronization
 /// The history is local state, with a row for each scope and an unnamed one for the disk.
 final class GrowthMonitor: Sendable {
     private static let interval: Duration = .seconds(60)
+    /// This row exists during a warning, so that a reboot does not end it early.
+    private static let warningRow: [UInt8] = Array("warning".utf8)
 
     private let store: StoreReader
     private let directory: String
@@ -92,7 +94,7 @@ final class GrowthMonitor: Sendable {
             if let scope = Scope(String(decoding: row.name, as: UTF8.self)) {
                 let growth = try? MeshJSON.decode(ScopeGrowth.self, from: Data(row.value))
                 scopes.withLock { $0[scope] = growth ?? ScopeGrowth() }
-            } else {
+            } else if row.name.isEmpty {
                 disk = (try? MeshJSON.decode(GrowthSeries.self, from: Data(row.value))) ?? disk
             }
         }
@@ -121,11 +123,11 @@ final class GrowthMonitor: Sendable {
     }
 
     private func updateForecast(free: UInt64?, bytesPerDay: Double?) throws {
+        let wasWarning: Bool = try !store.localState.all(.growth, named: [Self.warningRow]).isEmpty
         func predict(from sources: [DiskForecast.Source]) -> DiskForecast? {
             guard let free, let bytesPerDay else { return nil }
             return DiskForecast(
-                free: free, bytesPerDay: bytesPerDay, sources: sources,
-                wasWarning: forecast != nil)
+                free: free, bytesPerDay: bytesPerDay, sources: sources, wasWarning: wasWarning)
         }
         var result: DiskForecast? = predict(from: [])
         // The records of a database server are on another disk.
@@ -133,5 +135,7 @@ final class GrowthMonitor: Sendable {
             result = predict(from: sources(under: try store.policies.all()))
         }
         lastForecast.withLock { $0 = result }
+        guard wasWarning != (result != nil) else { return }
+        try store.localState.put(.growth, Self.warningRow, value: wasWarning ? nil : [1])
     }
 }

@@ -17,6 +17,7 @@ struct ScopeGrowth: Codable, Sendable {
     /// What SQLite adds to a record's row and index entries, and to a commit's row.
     private static let recordOverhead: Int = 100
     private static let commitOverhead: Int = 130
+    private static let pageBytes: Int = 4096
 
     private var counts: GrowthSeries = GrowthSeries()
     private var firstDay: Int = 0
@@ -89,7 +90,9 @@ struct ScopeGrowth: Codable, Sendable {
         of version: RecordVersion, in log: LogName, _ snapshot: any RecordSnapshot
     ) throws -> Int {
         let record: Record = version.record
-        let own: Int = record.encoded.count + 2 * record.key.utf8.count + recordOverhead
+        let row: Int = record.encoded.count + 2 * record.key.utf8.count + recordOverhead
+        // A row that fits in a page is never split, so one of 2.1 kB takes the whole page.
+        let own: Int = row < pageBytes ? pageBytes / (pageBytes / row) : row
         guard let commit = try snapshot.commit(of: log, containing: version.dot.sequence) else {
             return own
         }
