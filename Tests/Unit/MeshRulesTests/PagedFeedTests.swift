@@ -279,7 +279,7 @@ private struct Consumer {
     private final class Rebuilds: IndexObserver {
         let count: Mutex<Int> = Mutex(0)
 
-        func observes(_ namespace: String) -> Bool { false }
+        func observes(_ namespace: String) -> Bool { true }
         func indexChanged(_ changes: [IndexChange], in namespace: String, matcher: RowMatcher) {}
         func indexReplaced(_ namespace: String) { count.withLock { $0 += 1 } }
     }

@@ -73,7 +73,7 @@ def check_expiry_after_an_absence(case, mesh, server):
     put_all(server, "visits", "c")
     server.ctl("namespace", "set", "visits", "--retain=1s", f"--keys={mesh.keys}")
     eventually(lambda: server.http("GET", RECORDS + "visits").json()["records"] == [], "the expiry")
-    server.ctl("erase", "guests", "ann", "--yes", "--wait=60", f"--keys={mesh.keys}")
+    server.ctl("erase", "guests", "ann", "--yes", "--wait=60", "--known-only", f"--keys={mesh.keys}")
     with case.subTest("the erased scope"):
         (page,) = map(json.loads, server.http("POST", "/v1/changes", guests.body(follow=False)).body.splitlines())
         case.assertEqual((page["events"], page.get("missed_removals")), ([], ["guests@all"]))

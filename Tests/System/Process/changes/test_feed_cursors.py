@@ -144,7 +144,7 @@ def test_a_clock_that_steps_back_costs_no_checkpoint_and_no_index(sandbox, centr
     centre.stop()
     start_with_clock_file(centre, clock)
     create(centre, "menu/before")
-    centre.wait_for_index("/v1/query/menu")
+    centre.wait_for_index("menu?total=true")
     before = checkpoint(centre)
 
     def has_new_epoch():
@@ -156,5 +156,5 @@ def test_a_clock_that_steps_back_costs_no_checkpoint_and_no_index(sandbox, centr
         clock.with_suffix(".new").rename(clock)
         eventually(has_new_epoch, "the server to notice the step")
         assert keys(centre, f"&since={before}") == ["after"]
-        assert sorted(centre.keys("/v1/query/menu")) == ["after", "before"]
+        assert sorted(centre.keys("menu?total=true")) == ["after", "before"]
         assert os.fstat(index.fileno()).st_nlink == 1, "the index was deleted"
