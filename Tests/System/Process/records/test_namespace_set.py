@@ -69,7 +69,7 @@ class NamespaceSet(unittest.TestCase):
         self.mesh.namespace(self.centre, "stock", "counter")
         for words, code, message in [
             (("set", "stock"), ExitCode.USAGE, "at least one"),
-            (("set", "stock", "--retain=9d"), ExitCode.USAGE, "counters"),
+            (("set", "stock", "--retain=9"), ExitCode.USAGE, "--retain must be"),
             (("set", "stock", "--ack=site:0"), ExitCode.USAGE, "--ack must be"),
             (("set", "stock", "--ack=central", "--confirm=other"), ExitCode.ERROR, "--confirm must be"),
             (("set", "absent", "--ack=local"), ExitCode.NOT_FOUND, "unknown namespace"),
