@@ -29,7 +29,10 @@ package struct LineageEntry: Hashable, Sendable {
 package struct NodeGenerations: Hashable, Sendable {
     /// The lineage in each generation's first commit, oldest generation first.
     private var lineages: [WriterGeneration: [LineageEntry]] = [:]
-    /// For each generation, the summaries that list it.
+    /// For each generation that exactly one summary lists, that summary. Every past reboot has an
+    /// entry here, so it holds nothing that the summary can tell.
+    private var soleSummaries: [WriterGeneration: WriterGeneration] = [:]
+    /// For each generation that several summaries list, those summaries.
     private var summaryIndexes: [WriterGeneration: SummaryIndex] = [:]
     private var forkStarts: [WriterGeneration: UInt64] = [:]
 
@@ -39,7 +42,7 @@ package struct NodeGenerations: Hashable, Sendable {
     package init(
         _ lineages: [WriterGeneration: [LineageEntry]], forkStarts: [WriterGeneration: UInt64] = [:]
     ) {
-        summaryIndexes.reserveCapacity(
+        soleSummaries.reserveCapacity(
             lineages.reduce(0) { $0 + ($1.key.isSummary ? $1.value.count : 0) })
         for (generation, entries) in lineages { add(generation, inherits: entries) }
         self.forkStarts = forkStarts
@@ -49,24 +52,42 @@ package struct NodeGenerations: Hashable, Sendable {
     package mutating func add(_ generation: WriterGeneration, inherits entries: [LineageEntry]) {
         if generation.isSummary {
             for entry in lineage(of: generation) {
-                removeFromIndex(entry.generation, from: generation)
+                var listing: SummaryIndex = takeSummaryIndex(of: entry.generation)
+                listing.remove(summary: generation) { summary, index in
+                    lineages[summary]?[index].through ?? 0
+                }
+                store(listing, for: entry.generation)
             }
             for (index, entry) in entries.enumerated() {
-                summaryIndexes[entry.generation, default: SummaryIndex()]
-                    .add(summary: generation, index: index, listedEnd: entry.through)
+                var listing: SummaryIndex = takeSummaryIndex(of: entry.generation)
+                listing.add(summary: generation, index: index, listedEnd: entry.through)
+                store(listing, for: entry.generation)
             }
         }
         lineages[generation] = entries.isEmpty ? nil : entries
     }
 
-    private mutating func removeFromIndex(
-        _ generation: WriterGeneration, from summary: WriterGeneration
-    ) {
-        guard var summaryIndex = summaryIndexes.removeValue(forKey: generation) else { return }
-        summaryIndex.remove(summary: summary) { summary, index in
-            lineages[summary]?[index].through ?? 0
+    /// Returns nil if no summary lists the generation.
+    private func summaryIndex(of generation: WriterGeneration) -> SummaryIndex? {
+        guard let summary = soleSummaries[generation] else { return summaryIndexes[generation] }
+        let entries: [LineageEntry] = lineage(of: summary)
+        guard let index = entries.firstIndex(where: { $0.generation == generation }) else {
+            return nil
         }
-        if !summaryIndex.isEmpty { summaryIndexes[generation] = summaryIndex }
+        var listing = SummaryIndex()
+        listing.add(summary: summary, index: index, listedEnd: entries[index].through)
+        return listing
+    }
+
+    /// Removes the index from the dictionary, so that changing it does not copy it.
+    private mutating func takeSummaryIndex(of generation: WriterGeneration) -> SummaryIndex {
+        if let listing = summaryIndexes.removeValue(forKey: generation) { return listing }
+        return summaryIndex(of: generation) ?? SummaryIndex()
+    }
+
+    private mutating func store(_ listing: SummaryIndex, for generation: WriterGeneration) {
+        soleSummaries[generation] = listing.soleSummary
+        if !listing.isEmpty, listing.soleSummary == nil { summaryIndexes[generation] = listing }
     }
 
     /// - Parameter forkStart: The first sequence number known to be signed twice, if any.
@@ -81,20 +102,20 @@ package struct NodeGenerations: Hashable, Sendable {
 
     /// The highest sequence number that a summary lists for a generation; 0 if none lists it.
     package func summarisedEnd(of generation: WriterGeneration) -> UInt64 {
-        summaryIndexes[generation]?.highestEnd ?? 0
+        summaryIndex(of: generation)?.highestEnd ?? 0
     }
 
     /// The earlier generations that a generation's first commit, or any summary, lists before it.
     func ancestors(of generation: WriterGeneration) -> [LineageEntry] {
         lineage(of: generation)
-            + (summaryIndexes[generation]?.positions ?? []).flatMap {
+            + (summaryIndex(of: generation)?.positions ?? []).flatMap {
                 lineage(of: $0.summary)[..<$0.index]
             }
     }
 
     /// Whether a summary gives a generation the same ancestors as its own first commit does.
     package func hasMatchingSummary(_ generation: WriterGeneration) -> Bool {
-        summaryIndexes[generation]?.contains { summary, index in
+        summaryIndex(of: generation)?.contains { summary, index in
             lineage(of: summary)[..<index] == lineage(of: generation)[...]
         } ?? false
     }
@@ -109,7 +130,7 @@ package struct NodeGenerations: Hashable, Sendable {
     package func covers(_ later: Dot, _ earlier: Dot) -> Bool {
         let generation = later.author.generation
         if generation == earlier.author.generation { return earlier.sequence <= later.sequence }
-        guard let summaryIndex = summaryIndexes[generation] else {
+        guard let summaryIndex = self.summaryIndex(of: generation) else {
             return lineage(of: generation).covers(earlier)
         }
         return summaryIndex.contains { summary, index in

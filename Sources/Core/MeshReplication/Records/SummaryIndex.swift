@@ -24,6 +24,7 @@ struct SummaryIndex: Hashable, Sendable {
     private(set) var highestEnd: UInt64 = 0
 
     var isEmpty: Bool { first == nil }
+    var soleSummary: WriterGeneration? { others.isEmpty ? first?.summary : nil }
 
     var positions: [Position] {
         (first.map { [$0] } ?? []) + others.map { Position(summary: $0, index: $1) }
