@@ -229,6 +229,9 @@ final class CinemaChain {
             try run(for: step)
             cpu += usage.cpuMicroseconds - before
             elapsed += step
+            // Digests differ until each server has applied the new purge lists. The centre goes
+            // last, because a round without proofs would postpone its listing by a day.
+            for node in elapsed < .seconds(30) ? tills : shops.running { try purge(at: node) }
         }
         return cpu
     }
