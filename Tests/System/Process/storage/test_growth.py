@@ -4,6 +4,7 @@
 import json
 import os
 import re
+import shutil
 import subprocess
 from contextlib import ExitStack
 
@@ -20,6 +21,11 @@ def warning(centre):
     peers = centre.admin("GET", "/v1/peers").json()["peers"]
     issues = [issue for peer in peers for issue in peer.get("health", {}).get("issues", [])]
     return next((issue for issue in issues if issue["code"] == "disk_filling"), None)
+
+
+def days_left(server):
+    issues = server.admin("GET", "/v1/status").json()["issues"]
+    return next((one["parameters"]["seconds"] // 86_400 for one in issues if one["code"] == "disk_filling"), None)
 
 
 def orders(server):
@@ -78,11 +84,17 @@ def test_the_centre_warns_of_a_filling_disk_until_retention_is_set(mesh):
         assert re.search(r"(?m)^orders .* forever +1\d\.\d MiB +unknown", screen(centre, "namespace list"))
         assert centre.ctl("namespace", "list").stdout.splitlines()[0].split()[-1] == "RETAIN"
 
+        # Seven weeks of space would raise no warning, but a reboot does not end one.
+        shop.stop()
+        size = shutil.disk_usage(shop.data).used + 49 * issue["parameters"]["rate"]
+        subprocess.run(["mount", "-o", f"remount,size={size}", shop.data], check=True)
+        shop.start(*flags)
+        assert eventually(lambda: days_left(shop), "the new forecast") > 42
+
         centre.ctl("namespace", "set", "orders", "--retain=25d", f"--keys={mesh.keys}")
         eventually(lambda: "without a limit" not in shop.ctl("namespace", "list").stderr, "the period")
         # A running server would revise its forecast within a minute.
         shop.stop()
         shop.start(*flags)
-        eventually(lambda: centre.ctl("sites", check=False).returncode == 0, "a healthy site")
-        assert orders(shop)["scopes"][0]["bytes_per_day"] > 0
-        assert "disk_filling" not in shop.admin("GET", "/v1/status").body.decode()
+        eventually(lambda: orders(shop)["scopes"][0].get("bytes_per_day"), "the stored history")
+        assert days_left(shop) is None
