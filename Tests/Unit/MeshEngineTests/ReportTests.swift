@@ -337,6 +337,20 @@ import Testing
         #expect(response.first?.1.version.counter == 7)
     }
 
+    @Test(arguments: [1, 2] as [UInt64])
+    func `are dropped if they follow within a second, unless their server has restarted`(
+        incarnation: UInt64
+    ) {
+        var harness = EngineHarness(own)
+        let (id, _) = harness.link(neighbour.certificate, dialled: true)
+        _ = harness.step(.message(id, reportMessage(bytes { $0.healthCodes = [.diskFull] })))
+        let healthy = ServerReport(
+            key: neighbour.nodeKey, mesh: EngineHarness.mesh,
+            version: .init(incarnation: incarnation, counter: 2), ServerReport.Content())
+        _ = harness.step(.message(id, reportMessage(healthy.encoded)))
+        #expect(status(harness).healthCodes.contains(.diskFull) == (incarnation == 1))
+    }
+
     @Test func `override the lag from a link that ended earlier`() throws {
         var harness = EngineHarness(own)
         let (direct, _) = harness.link(neighbour.certificate, dialled: false)

@@ -12,7 +12,7 @@ package enum ReportTuning {
     package static let quietInterval = Duration.seconds(30)
     /// Multiplies both intervals in a large site, because every server receives every report.
     package static let largeSiteFactor = 2
-    /// A report that follows the same server's previous one sooner than this is dropped.
+    /// A report that follows the same process's previous one sooner than this is dropped.
     package static let intervalMin = Duration.seconds(1)
     /// How often received reports are saved for the next start.
     package static let saveInterval = Duration.seconds(600)
@@ -157,7 +157,7 @@ package struct ReportTable: Sendable {
         case duplicate
         /// The stored report, given here, is newer.
         case stale(ServerReport)
-        /// It is newer, but follows the stored one within `intervalMin`.
+        /// It is newer, but the same process issued the stored one within `intervalMin`.
         case tooFrequent
     }
 
@@ -166,6 +166,8 @@ package struct ReportTable: Sendable {
         guard let entry = entries[report.node] else { return .new }
         if entry.report.version == report.version { return .duplicate }
         if entry.report.version > report.version { return .stale(entry.report) }
+        // A new process cannot know when its predecessor reported, and would not repeat the report.
+        if report.version.incarnation > entry.report.version.incarnation { return .new }
         let gap = now.advanced(by: .zero - age).since(entry.issuedAt)
         return gap < ReportTuning.intervalMin ? .tooFrequent : .new
     }
