@@ -5,7 +5,7 @@ import MeshAPI
 import MeshClient
 import MeshReplication
 
-/// Counts the log entries, cells or tombstones of a namespace that are older than a period.
+/// Counts the log entries, counters or tombstones of a namespace that are older than a period.
 struct ExpiryCount {
     /// The count reads the change feeds, oldest first, and stops at either of these limits.
     private static let recordsMax: Int = 100_000

@@ -70,13 +70,15 @@ struct PolicyPreview {
     private func describe(
         _ found: ExpiryCount, of total: Int, after period: RetentionPeriod, isPartial: Bool
     ) -> String {
+        // `total` counts a counter once for each server that wrote it, but the feed merges them.
+        let whole: Int = old.policy.merge == .counter ? found.examined : total
         let count: String =
-            "\(isPartial || found.isTruncated ? "at least " : "")\(found.due) of \(total)"
+            "\(isPartial || found.isTruncated ? "at least " : "")\(found.due) of \(whole)"
         let limit: String =
             found.isTruncated ? " (only the first \(found.examined) were examined)" : ""
         if old.policy.merge == .counter {
             return
-                "counters of '\(name)' that have not changed for \(period) will be removed from every server, with their values: \(count) records now\(limit)"
+                "counters of '\(name)' that have not changed for \(period) will be removed from every server, with their values: \(count) now\(limit)"
         }
         return old.policy.merge == .log
             ? "entries of '\(name)' that are older than \(period) will be removed from every server: \(count) now\(limit), and the others as they age"

@@ -24,6 +24,8 @@ class Counters(Site):
             self.assertEqual(increment(self.shop, seat, by=1).status, 200)
         self.assertEqual(increment(self.centre, "own", site="hq", by=1).status, 200)
         self.wait_for_keys("seats", ["free", "late"], self.centre)
+        # With a second writer, the three counters have four records.
+        self.assertEqual(increment(self.centre, "free", by=1).status, 200)
         feed = Consumer(namespaces=["seats"])
         feed.read(self.centre)
 
@@ -32,7 +34,7 @@ class Counters(Site):
         self.shop.stop()
         self.centre.start()
         warning = self.create("seats", "counter", "--writers=any", "--retain=2s", "--change").stderr
-        self.assertIn("that have not changed for 2s will be removed", warning)
+        self.assertRegex(warning, r"that have not changed for 2s will be removed .*: \d of 3 now")
         self.wait_for_keys("seats", [], self.centre, site="hq")
         self.assertEqual(keys(self.centre, "seats"), ["free", "late"])
 
