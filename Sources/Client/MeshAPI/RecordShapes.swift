@@ -61,6 +61,8 @@ public struct NamespacesView: Codable, Sendable {
     public var namespaces: [NamespaceView]
     /// Only `meshctl namespace show` sets this: the scopes of its namespace, the largest first.
     public var scopes: [ScopesView.Entry]?
+    /// The ranges of sites that `scopes` leaves out; nil if there are none.
+    public var missing: [MissingRange]?
 
     /// Creates a list.
     public init(namespaces: [NamespaceView]) { self.namespaces = namespaces }

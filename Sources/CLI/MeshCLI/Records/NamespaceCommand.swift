@@ -104,6 +104,7 @@ struct NamespaceCommand: AsyncParsableCommand {
             }
             let sizes = try await NamespaceSizes(of: name, client)
             view.scopes = sizes.scopes
+            view.missing = sizes.missing
             try NamespaceCommand.show(view, sizes: [name: sizes], output)
             sizes.showDetails(output)
         }

@@ -8,6 +8,7 @@ struct NamespaceSizes {
 
     /// The largest first; nil if the server does not list them.
     private(set) var scopes: [ScopesView.Entry]?
+    private(set) var missing: [MissingRange]?
     /// Why some or all scopes are missing.
     private var gap: String?
     private var staleness: String?
@@ -16,6 +17,7 @@ struct NamespaceSizes {
         do {
             let view: ScopesView = try await client.quiet.scopes(of: namespace)
             scopes = view.scopes.sorted { ($1.bytes ?? 0, $0.scope) < ($0.bytes ?? 0, $1.scope) }
+            missing = view.missing
             gap = view.missing?.map(\.message).joined(separator: "; ")
             staleness = view.stale?.message
         } catch let problem as Problem {

@@ -300,6 +300,7 @@ class Partitioned(unittest.TestCase):
         self.expect(ExitCode.SUCCESS, gap, "namespace set spare --retain=9d")
         self.expect(ExitCode.SUCCESS, "would have", "namespace set prices --retain=9d --dry-run")
         self.expect(ExitCode.SUCCESS, "is dropped", "namespace drop spare --confirm=spare")
+        self.expect(ExitCode.SUCCESS, '"missing"', "namespace show sales --output=json")
         self.expect(ExitCode.DEGRADED, gap, "keys refresh")
         self.expect(ExitCode.SUCCESS, "have erased", f"erase guests none --site={HIGH} --yes --wait=60")
         self.expect(ExitCode.DEGRADED, f"guests@site/{HIGH}", "erasures")
