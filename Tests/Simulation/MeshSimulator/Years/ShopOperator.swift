@@ -82,7 +82,10 @@ struct ShopOperator {
         case .dropNamespace: try dropOffers()
         case .eraseOrder: try erase("order/", in: ShopClients.orders(of: pick(ShopChain.shops)))
         case .eraseCustomer: try erase("customer/", in: ShopClients.customers)
-        case .addCentre: cluster.servers.start(chain.secondCentre)
+        case .addCentre:
+            cluster.servers.start(chain.secondCentre)
+            // A shop may now sync only with the new server, which counts from its own first day.
+            counters.postponeRemovals()
         case .revokeCentre: try revokeFirstCentre()
         case .retireCentre: try chain.switchOff(chain.firstCentre)
         }
