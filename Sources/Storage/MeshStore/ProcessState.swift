@@ -33,6 +33,8 @@ final class ProcessState: Sendable {
         var directoryID: UInt64?
         var lastTimestamp: HybridTime = HybridTime(0)
         var clockAheadMs: Int64 = 0
+        /// The feed's end when the clock fell far behind it. It is kept until `FeedStalls` has it.
+        var stalledFeedEnd: FeedPosition?
         /// Retried increments that two servers have counted, and this one has yet to cancel.
         var deferredDuplicates: DeferredDuplicates = DeferredDuplicates()
         /// Ranges of counter logs that their authors have to send again.
@@ -70,6 +72,7 @@ final class ProcessState: Sendable {
     }
 
     func setClockCorrection(_ offset: Int64) { values.withLock { $0.clockAheadMs = offset } }
+    func forgetStalledFeedEnd() { values.withLock { $0.stalledFeedEnd = nil } }
     func setEpoch(_ epoch: [UInt8]) { values.withLock { $0.epoch = epoch } }
     func setHistoryGaps(_ gaps: HistoryGaps) { values.withLock { $0.historyGaps = gaps } }
     func setCopyID(_ id: UInt64) { values.withLock { $0.copyID = id } }
@@ -92,6 +95,9 @@ final class ProcessState: Sendable {
         return values.withLock { values in
             if values.isVMRestorePending { values.wasRolledBack = true }
             values.isVMRestorePending = false
+            if values.stalledFeedEnd == nil, FeedTimeline.isAhead(feedEnd, of: now) {
+                values.stalledFeedEnd = feedEnd
+            }
             var input = RuleInput(
                 generation: values.generation, earlierGenerations: values.earlierGenerations,
                 hasClockJumped: values.jumpDetector.beginTransaction(at: wallClockMs()),

@@ -110,6 +110,18 @@ extension Store {
         } catch StoreError.refused(.floor(let shortage)) { return shortage }
     }
 
+    fileprivate func spreadRights(over servers: [Store]) async throws {
+        let entries: [RightsDirectory.Server] = servers.map {
+            RightsDirectory.Server($0.reader.author.node, .alive, isCentral: false)
+        }
+        reader.rights.apply(.site("s1", entries))
+        let counter = KeyName(scope: stock, key: try RecordKey("k"))
+        let result: Result<Void, StoreError> = await withCheckedContinuation { continuation in
+            writer.rebalanceRights([counter]) { continuation.resume(returning: $0) }
+        }
+        try result.get()
+    }
+
     fileprivate func giveRight(to receiver: Store) async throws {
         let request = RightsRequest(
             RightsMessage(stock, try RecordKey("k"), amount: 1), for: receiver.reader.author.node)
@@ -236,6 +248,35 @@ extension Store {
         _ = try await chain.serverA.add("k", 1, "open")
         chain.time.milliseconds.store(now, ordering: .relaxed)
         #expect(try await chain.serverA.refusal(ofSale: "sale") == nil)
+    }
+
+    @Test(arguments: [false, true])
+    func `a centre counts from the correction of a slow clock`(runsMeanwhile: Bool) async throws {
+        let now: UInt64 = chain.time.now
+        chain.time.milliseconds.store(86_400_000, ordering: .relaxed)
+        _ = try await chain.centre.add("k", 1, "open")
+        if runsMeanwhile { try chain.purge(chain.centre) }
+        chain.time.milliseconds.store(now, ordering: .relaxed)
+        chain.pass(days: 60)
+        try chain.purge(chain.centre)
+        try chain.runRounds(6)
+        #expect(try chain.values() == [1, nil, nil])
+        try chain.runRounds(1)
+        #expect(try chain.values() == [nil, nil, nil])
+    }
+
+    /// Each case has the error of the writer's clock in days, the idle days and the transfers.
+    @Test(arguments: [(0, 92, 1), (0, 94, 0), (-400, 1, 0), (400, 1, 0)])
+    func `no rights are spread that could race the purge`(error: Int, idle: Int, transfers: Int)
+        async throws
+    {
+        let now: UInt64 = chain.time.now
+        chain.time.milliseconds.store(UInt64(Int(now) + error * 86_400_000), ordering: .relaxed)
+        _ = try await chain.serverA.add("k", 10, "open")
+        chain.time.milliseconds.store(now, ordering: .relaxed)
+        chain.pass(days: UInt64(idle))
+        try await chain.serverA.spreadRights(over: [chain.serverA, chain.serverB])
+        #expect(chain.serverA.reader.statistics.counts.rightsTransfers == transfers)
     }
 
     @Test(arguments: [UInt64(99), 101])

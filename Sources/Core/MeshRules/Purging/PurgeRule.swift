@@ -37,6 +37,8 @@ package struct PurgeRule: Sendable {
     /// A row's feed position normally gives the arrival time. If the clock was set back, positions
     /// lie in the future, and `timeline` estimates ages. Without it, record timestamps are used.
     package var timeline: FeedTimeline?
+    /// The positions that show too early an arrival, because the clock was behind.
+    package var stalls: FeedStalls = FeedStalls(decoding: nil)
     /// Records stamped up to this time since 1970 had expired before their policy was replaced.
     /// They stay expired even if the new policy has a longer period.
     private let earlierPolicyCutoff: Duration?
@@ -134,6 +136,12 @@ package struct PurgeRule: Sendable {
         }
     }
 
+    /// Whether the centre may list a counter within a round, for all that its timestamps show. That
+    /// includes wrong timestamps, which do not make it expire.
+    func mayBeListedSoon(counter cells: [RecordVersion]) -> Bool {
+        cells.allSatisfy { hasReached(retention.period.map { $0.duration - interval }, $0.record) }
+    }
+
     /// Whether a list arrived so recently that others of the same round may be on their way.
     package func mayPrecedeOtherLists(arrived: FeedPosition) -> Bool {
         arrived <= FeedPosition(at: now + 60_000)
@@ -177,7 +185,8 @@ package struct PurgeRule: Sendable {
 
     /// The time since a record got this position in the change feed.
     package func age(of record: Record, at position: FeedPosition) -> Duration {
-        guard FeedTimeline.isAhead(position, of: now) else { return position.age(at: now) }
+        let arrival: FeedPosition = stalls.latestTime(of: position)
+        guard FeedTimeline.isAhead(arrival, of: now) else { return arrival.age(at: now) }
         return timeline?.age(of: position, at: now) ?? age(of: record)
     }
 }

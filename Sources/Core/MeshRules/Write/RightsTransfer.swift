@@ -14,6 +14,8 @@ struct RightsTransfer {
     private let cellWriter: CellWriter
     private let fleet: FleetState
     private let directory: RightsDirectory
+    private let root: RootDocument
+    private let now: UInt64
     /// Makes the IDs of these transfers differ from those made by a clone of this machine.
     private let nonce: UInt64
 
@@ -22,6 +24,8 @@ struct RightsTransfer {
         cellWriter = CellWriter(missingRecords: input.missingRecords, erasures: context.erasures)
         fleet = context.fleet
         directory = input.rightsDirectory
+        root = context.root
+        now = input.wallMilliseconds
         // Any fresh random number would do, and `spareGeneration` is one.
         nonce = input.spareGeneration.value
     }
@@ -92,6 +96,9 @@ struct RightsTransfer {
         followUps: inout FollowUps
     ) {
         guard let policy = admission.policy(for: counter.scope, in: &work) else { return }
+        // A transfer that raced the purge would remain as a counter of 0.
+        let rule: PurgeRule = work.purgeRule(of: counter.scope, root: root, now: now)
+        if rule.mayBeListedSoon(counter: work.liveVersions(counter)) { return }
         let (rights, spendable) = balance(of: counter, at: writer.author.current.node, in: work)
         let transfers = directory.spread(in: counter.scope, under: policy.policy)
             .rebalancing(spendable, of: rights, key: counter.key)

@@ -93,6 +93,19 @@ package struct PurgeJobs: Sendable {
         return timeline
     }
 
+    /// Saves whether the clock has fallen behind the feed or caught up with it.
+    @discardableResult
+    func updateStalls() throws -> FeedStalls {
+        let metadataKey: String = "stalls"
+        let stored = FeedStalls(decoding: try store.read { try $0.metadata(metadataKey) })
+        let stalledAt: FeedPosition? = store.process.read { $0.stalledFeedEnd }
+        var stalls: FeedStalls = stored
+        stalls.update(stalledAt: stalledAt, end: store.lastPosition, now: store.nowMs)
+        if stalls != stored { try run(.metadata(metadataKey, stalls.encoded)) }
+        if stalledAt != nil { store.process.forgetStalledFeedEnd() }
+        return stalls
+    }
+
     /// Call this within `exclusively`, before dropping a removal from the feed. A consumer with an
     /// earlier cursor would otherwise never learn of that removal.
     func raiseHorizon(to positions: [Scope: FeedPosition]) throws(StoreError) {

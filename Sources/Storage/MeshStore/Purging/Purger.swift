@@ -85,7 +85,10 @@ package struct Purger: Sendable {
         }
         try store.purging.blocklists.save(using: writer)
         try pause()
-        try store.purging.exclusively { try forgetOldNotices(at: now) }
+        try store.purging.exclusively {
+            try writer.purges.updateStalls()
+            try forgetOldNotices(at: now)
+        }
         if archiveTimer.remaining(at: now) == .zero {
             try store.purging.exclusively {
                 try DiscardedRecords(store).prune(by: conditions, using: writer)

@@ -155,6 +155,7 @@ struct ScopePurge {
         var ruleWithTimeline = rule
         ruleWithTimeline.timeline = try writer.purges.updateTimeline(
             scope.description, at: rule.now, interval: rule.interval / 2, span: span)
+        ruleWithTimeline.stalls = try writer.purges.updateStalls()
         return ruleWithTimeline
     }
 
