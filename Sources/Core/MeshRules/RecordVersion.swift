@@ -29,6 +29,12 @@ package final class RecordVersion: Sendable {
             dot: dot, part: record.part, context: record.context, stamp: record.stamp, merge: merge,
             cell: cell)
     }
+
+    /// Whether a record of `part` concerns this version. The empty part is the whole key.
+    ///
+    /// Only such a record can supersede it. This test is far cheaper than the merge rule, which
+    /// would otherwise run for every pair of an object's fields.
+    func isWithin(_ part: [UInt8]) -> Bool { part.isEmpty || record.part == part }
 }
 
 /// A stored commit (consecutive records under one signature), with the state of its rows.

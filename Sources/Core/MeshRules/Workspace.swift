@@ -28,6 +28,8 @@ struct Workspace {
     var findings: Findings = Findings()
     private var bucketFinder: UndoBucket.Finder = UndoBucket.Finder()
     private var purgeLists: [KeyName: PurgeList] = [:]
+    /// Consecutive records share a list, whose key is costly to format.
+    private var lastPurgeList: (log: LogName, index: UInt64, list: PurgeList)?
 
     struct IdentifiedPolicy {
         let id: PolicyID
@@ -42,6 +44,7 @@ struct Workspace {
         }
         generations = [:]
         purgeLists = [:]
+        lastPurgeList = nil
         for (id, nodeLogs) in results.logsByNode {
             generations[id.scope, default: ScopeGenerations()][node: id.node] =
                 nodeLogs.generations
@@ -182,10 +185,18 @@ struct Workspace {
     /// Whether a central server has listed a record for deletion. The lists are cached, so an entry
     /// that this transaction adds may be missed. The periodic purge then deletes the record later.
     mutating func isOnPurgeList(_ sequence: UInt64, of log: LogName) -> Bool {
+        purgeList(of: log, containing: sequence).logs[log.author.generation]?.contains(sequence)
+            ?? false
+    }
+
+    private mutating func purgeList(of log: LogName, containing sequence: UInt64) -> PurgeList {
+        let index: UInt64 = (sequence - 1) / PurgeList.sequencesPerList
+        if let last = lastPurgeList, last.index == index, last.log == log { return last.list }
         let listKey = KeyName(listOf: log, containing: sequence)
         let list = purgeLists[listKey] ?? PurgeList(merging: liveVersions(listKey).map(\.record))
         purgeLists[listKey] = list
-        return list.logs[log.author.generation]?.contains(sequence) ?? false
+        lastPurgeList = (log, index, list)
+        return list
     }
 
     // MARK: Changes

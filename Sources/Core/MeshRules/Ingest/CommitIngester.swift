@@ -64,8 +64,13 @@ struct CommitIngester {
             if !message.advancesLog || node == ruleContext.node {
                 forkResolver.addReads(of: commit, to: &reads)
             }
+            var lastKey: RecordKey?
             for record in commitRecords {
-                reads.keys.insert(KeyName(scope: scope, key: record.key))
+                // The fields of an object follow each other.
+                if record.key != lastKey {
+                    reads.keys.insert(KeyName(scope: scope, key: record.key))
+                    lastKey = record.key
+                }
                 // Idempotency entries reveal whether two servers have applied the same request.
                 if let request = RequestInfo(record.extensions) {
                     reads.idempotencyEntries.insert(

@@ -103,6 +103,7 @@ struct CommitMerger {
     ) -> Bool {
         let generations: ScopeGenerations = work.generations(in: scope)
         let live: [RecordVersion] = work.liveVersions(version.record.key, in: scope)
+            .filter { $0.isWithin(version.record.part) || version.isWithin($0.record.part) }
         switch Merge.integrate(
             version.mergeInput, into: live.map(\.mergeInput), generations: generations)
         {

@@ -96,44 +96,51 @@ struct FieldDraft {
         return writes
     }
 
-    /// Compares the fields, ignoring the time to live. An unchanged field gets no record, so that
-    /// it does not override a concurrent change.
+    /// Returns a write's records, ignoring the time to live, and applies them.
     private mutating func changeFields(
         _ key: RecordKey, to body: [UInt8], isPatch: Bool
     ) throws(WriteRefusal) -> [RecordContent] {
-        let members = try Self.members(of: body, key)
-        var next = isPatch ? values : [:]
-        for (name, value) in members {
-            if isPatch, FieldObject.isNull(value) {
-                next[name] = nil
-            } else {
-                // A patch is merged into the field, whereas a put replaces it.
-                next[name] = isPatch ? Self.merged(value, into: values[name]) : value
-            }
-        }
-        let touched =
-            isPatch
-            ? Set(members.map(\.name))
-            : Set(next.keys).union(values.keys)
-                .union(conflicting.filter { !$0.isEmpty })
-        let changed = touched.filter { next[$0] != values[$0] || conflicting.contains($0) }
-        try checkLimits(key, next, adding: changed.filter { next[$0] != nil })
+        let members: [FieldObject.Member] = try Self.members(of: body, key)
+        let changes: [RecordContent] = differences(from: members, isPatch: isPatch)
+        var next: [[UInt8]: [UInt8]] = values
+        if next.isEmpty { next.reserveCapacity(changes.count) }
+        for change in changes { next[change.field] = change.kind == .put ? change.body : nil }
+        try checkLimits(key, next, after: changes)
         if next.isEmpty, !hasObjectMarker {
             // A new marker supersedes every field, so they need no tombstones.
             removeAllFields(leavingMarker: true)
             return [RecordContent(.put)]
         }
-        var writes: [RecordContent] = hasValue ? [] : [RecordContent(.put)]
+        let marker: [RecordContent] = hasValue ? [] : [RecordContent(.put)]
         if !hasValue { hasObjectMarker = true }
-        for name in changed.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
-            let value = next[name]
-            writes.append(
-                RecordContent(value == nil ? .delete : .put, field: name, body: value ?? []))
-            if contextSizes[name] == nil { contextSizes[name] = 0 }  // Counts towards `fieldsMax`.
-        }
+        // Each changed field counts towards `fieldsMax`.
+        contextSizes.reserveCapacity(next.count)
+        contextSizes.merge(changes.lazy.map { ($0.field, 0) }) { known, _ in known }
         values = next
-        conflicting.subtract(changed)
-        return writes
+        if !conflicting.isEmpty { conflicting.subtract(changes.map(\.field)) }
+        return marker + changes
+    }
+
+    /// Returns the records of the fields that a write changes, in the order of their names. An
+    /// unchanged field gets none, so that it does not override a concurrent change.
+    private func differences(from members: [FieldObject.Member], isPatch: Bool) -> [RecordContent] {
+        var changes: [RecordContent] = []
+        var knownCount: Int = 0
+        for (name, value) in members {
+            let old: [UInt8]? = values[name]
+            if old != nil { knownCount += 1 }
+            var new: [UInt8]? = value
+            // A patch is merged into the field, whereas a put replaces it.
+            if isPatch { new = FieldObject.isNull(value) ? nil : Self.merged(value, into: old) }
+            guard new != old || conflicting.contains(name) else { continue }
+            changes.append(RecordContent(new == nil ? .delete : .put, field: name, body: new ?? []))
+        }
+        if !isPatch, knownCount < values.count || !conflicting.isEmpty {
+            let omitted: Set<[UInt8]> = conflicting.union(values.keys)
+                .subtracting(members.map(\.name))
+            changes += omitted.filter { !$0.isEmpty }.map { RecordContent(.delete, field: $0) }
+        }
+        return changes.sorted { $0.field.lexicographicallyPrecedes($1.field) }
     }
 
     mutating func delete() {
@@ -173,12 +180,11 @@ struct FieldDraft {
     }
 
     private func checkLimits(
-        _ key: RecordKey, _ next: [[UInt8]: [UInt8]], adding added: some Collection<[UInt8]>
+        _ key: RecordKey, _ next: [[UInt8]: [UInt8]], after changes: [RecordContent]
     ) throws(WriteRefusal) {
-        for name in added {
-            guard let value = next[name], value.count > Record.bodyBytesMax else { continue }
+        if let large = changes.first(where: { $0.body.count > Record.bodyBytesMax }) {
             throw .limit(
-                "a field of '\(key)' would have \(value.count) bytes; the limit is \(Record.bodyBytesMax)"
+                "a field of '\(key)' would have \(large.body.count) bytes; the limit is \(Record.bodyBytesMax)"
             )
         }
         var after = self
@@ -187,7 +193,7 @@ struct FieldDraft {
             throw .limit(
                 "'\(key)' would have \(after.byteCount) bytes; the limit is \(Record.bodyBytesMax)")
         }
-        let new = added.count { contextSizes[$0] == nil }
+        let new = changes.count { $0.kind == .put && contextSizes[$0.field] == nil }
         let count = contextSizes.count { !$0.key.isEmpty } + new
         guard new == 0 || count <= FieldSpecification.fieldsMax else {
             throw .limit(

@@ -157,6 +157,7 @@ struct LogWriter {
         drafts[index].append(bytes, id: id)
         let appended = RecordVersion(dot: dot, id: id, record: record, merge: merge)
         let versions: [RecordVersion] = work.liveVersions(record.key, in: scope)
+            .filter { $0.isWithin(record.part) }
         if !versions.isEmpty {
             let generations: ScopeGenerations = generations(of: scope, in: work)
             let new: Version = appended.mergeInput

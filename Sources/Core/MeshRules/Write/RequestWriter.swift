@@ -317,9 +317,11 @@ struct RequestWriter {
         of field: [UInt8], at dot: Dot, target: Target, by writer: LogWriter,
         in work: inout Workspace
     ) -> Context {
-        if target.isNewKey, target.merge != .fields { return .empty }
+        // A new object has only the other fields of this write.
+        if target.isNewKey || target.merge == .log { return .empty }
         let live: [RecordVersion] = work.liveVersions(target.key, in: target.scope)
-        if target.merge == .log || live.isEmpty { return .empty }
+            .filter { $0.isWithin(field) }
+        if live.isEmpty { return .empty }
         let write = Version(
             dot: dot, part: field, context: .empty, stamp: writer.author.stamp, merge: target.merge)
         let versions: [Version] = live.map(\.mergeInput)
