@@ -31,6 +31,7 @@ struct FleetFileArgument: ParsableArguments {
                 try review.doubts() + AuthorityPlan.doubts(about: wanted, in: mesh.keys)
             var plan = try await FleetPlan(from: mesh, to: wanted, hash: hash, prunesForeign: prune)
             plan.doubts = doubts.map { "\(file):\($0.line): \($0.reason)" }
+            plan.advice = review.advice.map { "\(file):\($0.line): \($0.reason)" }
             return (plan, mesh)
         } catch let error as FleetFileError {
             throw Failure("\(file):\(error.line): \(error.reason)")

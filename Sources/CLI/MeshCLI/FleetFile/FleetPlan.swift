@@ -30,6 +30,8 @@ struct FleetPlan {
     private(set) var foreign: [String] = []
     /// What `FleetReview` found suspicious in the file.
     var doubts: [String] = []
+    /// What works but could be cheaper. It needs no consent.
+    var advice: [String] = []
     private var unresolved: [String] = []
     private let prunesForeign: Bool
     private let lastRevision: String
@@ -102,6 +104,7 @@ struct FleetPlan {
             for warning in step.warnings + step.cautions { Console.line("! \(warning)") }
         }
         for doubt in doubts { Console.report("! \(doubt)") }
+        for note in advice { Console.report("note: \(note)") }
         if prunesForeign {
             for subject in foreign {
                 Console.report("! --prune removes what no recorded file declared: \(subject)")

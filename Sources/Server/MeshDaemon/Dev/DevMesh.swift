@@ -80,6 +80,9 @@ struct DevMesh {
           curl \(nodes[0].url)/v1/records/menu/soup
           meshctl peers
 
+        Keep a catalogue that only the centre writes in a register, such as menu. The kind fields
+        costs several times as much, and is for objects that several writers patch.
+
 
         """
     }

@@ -318,6 +318,19 @@ def test_the_schema_has_the_members_of_the_reader(sandbox, mesh):
         assert set(members.split(", ")) == set((error.context or [error])[0].schema["properties"])
 
 
+def test_diff_advises_a_register_for_a_new_catalogue_on_standard_error(sandbox, mesh, centre):
+    mesh.namespace(centre, "old", "fields", writers="central")
+    text = """namespaces:
+      old: {audience: all, writers: central, merge: fields}
+      products: {audience: all, writers: central, merge: fields}
+      carts: {audience: site, writers: any, merge: fields}
+    """
+    result = fleet(centre, "diff", text, status=ExitCode.DEGRADED)
+    assert "register" not in result.stdout
+    (note,) = [line for line in result.stderr.splitlines() if "merge register" in line]
+    assert "fleet.yaml:3: namespaces.products" in note
+
+
 def test_index_commands_name_the_fields_that_they_remove(sandbox, mesh, centre):
     mesh.namespace(centre, "menu", "register")
     centre.ctl("index", "create", "menu", "price", "--text=name")

@@ -51,6 +51,20 @@ struct FleetReview {
         return all.sorted { ($0.line, $0.reason) < ($1.line, $1.reason) }
     }
 
+    /// Names the new namespaces for which a cheaper merge kind would probably do. The records of an
+    /// existing namespace keep their kind.
+    var advice: [FleetFileError] {
+        file.namespaces.sortedByKey.compactMap { name, namespace -> FleetFileError? in
+            let policy: NamespacePolicy = namespace.policy.policy
+            guard policy.merge == .fields, policy.writers == .central, existing(name) == nil else {
+                return nil
+            }
+            return FleetFileError(
+                "namespaces.\(name): unless the centre patches single fields, merge register does the same work at a fraction of the cost",
+                line: namespace.line)
+        }
+    }
+
     func doubts(about settings: PolicySettings, of name: String) -> [String] {
         let policy: NamespacePolicy = settings.policy
         guard policy.writers != .nobody else { return [] }
