@@ -32,6 +32,14 @@ package struct Template<Variable: LosslessStringConvertible & Equatable & Sendab
         parts.compactMap { if case .variable(let variable) = $0 { variable } else { nil } }
     }
 
+    /// The variables that another one follows without any text between them.
+    var undelimitedVariables: [Variable] {
+        zip(parts, parts.dropFirst()).compactMap { part, next in
+            guard case .variable(let variable) = part, case .variable = next else { return nil }
+            return variable
+        }
+    }
+
     package var constant: String? { variables.isEmpty ? prefix : nil }
 
     /// The text before the first variable.

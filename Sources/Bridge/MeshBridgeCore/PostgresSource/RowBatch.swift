@@ -90,6 +90,6 @@ extension Mapping {
         guard String(validating: row, as: UTF8.self) != nil else {
             throw BridgeError("the row has text that is not valid UTF-8")
         }
-        return try write(row: row, topic: message.topic)
+        return try write(row: row, topic: message.topic, at: message.record)
     }
 }

@@ -12,13 +12,18 @@ struct RowEncoder: Sendable {
     private let members: [Member]
 
     /// - Parameter names: the members to write, out of the `columns` that each row has.
-    init(_ columns: [SourceTable.Column], only names: Set<String>? = nil) {
+    /// - Parameter trimmed: the `char(n)` columns to write without their padding.
+    init(
+        _ columns: [SourceTable.Column], only names: Set<String>? = nil, trimmed: Set<String> = []
+    ) {
         members = columns.enumerated().compactMap { index, column in
             guard names?.contains(column.name) != false else { return nil }
             var label: [UInt8] = []
             ValueFormat.string.append(ArraySlice(column.name.utf8), to: &label)
             return Member(
-                index: index, label: label + ":".utf8, format: ValueFormat(output: column.output),
+                index: index, label: label + ":".utf8,
+                format: trimmed.contains(column.name)
+                    ? .trimmed : ValueFormat(output: column.output),
                 delimiter: column.delimiter?.utf8.first)
         }
     }
@@ -43,10 +48,12 @@ struct RowEncoder: Sendable {
 extension SourceTable.Column {
     /// Whether its values, or their elements, can have fields.
     var isJSON: Bool { ValueFormat(output: output) == .json }
+    /// Whether it is a `char(n)`, whose trailing spaces PostgreSQL ignores in comparisons.
+    var isPadded: Bool { output == "bpcharout" && delimiter == nil }
 }
 
 private enum ValueFormat {
-    case boolean, number, json, timestamp, string
+    case boolean, number, json, timestamp, string, trimmed
 
     private static let quote = UInt8(ascii: "\"")
     private static let backslash = UInt8(ascii: "\\")
@@ -69,6 +76,13 @@ private enum ValueFormat {
         // JSON has no numbers for NaN and the infinities, which end in a letter.
         case .number where (text.last ?? .max) <= UInt8(ascii: "9"): json += text
         case .number, .string: Self.append(string: text, to: &json)
+        case .trimmed:
+            let end: Int =
+                text.lastIndex { $0 != UInt8(ascii: " ") }.map { $0 + 1 } ?? text.endIndex
+            // No component of a key may be empty, `.` or `..`, so such a value keeps its padding.
+            let last = text[..<end].reversed().prefix { $0 != UInt8(ascii: "/") }
+            let isValid: Bool = last.count > 2 || last.contains { $0 != UInt8(ascii: ".") }
+            Self.append(string: isValid ? text[..<end] : text, to: &json)
         case .timestamp:
             var text = text
             if let space = text.firstIndex(of: UInt8(ascii: " ")) {

@@ -12,7 +12,10 @@ struct RowIdentifier: Sendable {
     let addressEncoder: RowEncoder
     private let keyEncoder: RowEncoder
 
-    init(_ table: SourceTable, selection: [SourceTable.Column], addressFields: Set<String>) {
+    init(
+        _ table: SourceTable, selection: [SourceTable.Column], addressFields: Set<String>,
+        trimmed: Set<String>
+    ) {
         let primaryKey: Set<String>? = table.uniqueIndexes.first { index in
             index.isPrimary && index.columns.isSubset(of: table.columns.map(\.name))
                 && table.partitions.allSatisfy { index.columns.isSubset(of: $0.identity) }
@@ -20,7 +23,7 @@ struct RowIdentifier: Sendable {
         let unselected: Set<String> = (primaryKey ?? []).subtracting(selection.map(\.name))
         columns = selection + table.columns.filter { unselected.contains($0.name) }
         addressIndexes = selection.indices.filter { addressFields.contains(selection[$0].name) }
-        addressEncoder = RowEncoder(columns, only: addressFields)
+        addressEncoder = RowEncoder(columns, only: addressFields, trimmed: trimmed)
         keyEncoder = RowEncoder(columns, only: primaryKey)
     }
 

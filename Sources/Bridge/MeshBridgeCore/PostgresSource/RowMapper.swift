@@ -15,20 +15,22 @@ package struct RowMapper: Sendable {
     private let isAddressExclusive: Bool
     private let identifier: RowIdentifier
     private let rowEncoder: RowEncoder
-    private let routingEncoder: RowEncoder
+    private let conditionEncoder: RowEncoder
 
     package init(_ table: SourceTable, settings: PostgresSourceSettings, mapping: Mapping) {
         (self.table, self.mapping, topic) = (table, mapping, settings.topic)
         let selection: [SourceTable.Column] = settings.selection(from: table)
+        let trimmed: Set<String> = mapping.delimitedFields.intersection(
+            selection.filter(\.isPadded).map(\.name))
         identifier = RowIdentifier(
-            table, selection: selection, addressFields: mapping.addressFields)
+            table, selection: selection, addressFields: mapping.addressFields, trimmed: trimmed)
         columns = identifier.columns
-        tableVersion = TableVersion(table, settings: settings)
+        tableVersion = TableVersion(table, settings: settings, trimmed: trimmed)
         version = tableVersion.text
         isFiltered = !mapping.conditionFields.isEmpty
         isAddressExclusive = table.requiredIdentity(for: mapping) == mapping.addressFields
         rowEncoder = RowEncoder(selection)
-        routingEncoder = RowEncoder(columns, only: mapping.routingFields)
+        conditionEncoder = RowEncoder(columns, only: mapping.conditionFields)
     }
 
     package var warning: String? { table.warning(for: mapping) }
@@ -136,8 +138,8 @@ package struct RowMapper: Sendable {
     }
 
     private func addressUnlessExcluded(of row: [ColumnValue]) throws -> RecordAddress? {
-        let json = routingEncoder.json(row)
-        if isFiltered, try !mapping.admits(row: json) { return nil }
+        if isFiltered, try !mapping.admits(row: conditionEncoder.json(row)) { return nil }
+        let json: [UInt8] = identifier.addressEncoder.json(row)
         return RecordAddress(try mapping.deletion(row: json, topic: topic))
     }
 }

@@ -14,9 +14,11 @@ struct TableVersion: Sendable {
     /// covers any alteration of a column, because `ALTER TYPE ... USING` can replace every value.
     private let rewriteHash: String?
 
-    init(_ table: SourceTable, settings: PostgresSourceSettings) {
+    /// - Parameter trimmed: the columns whose padding the keys omit. Up to 0.4.0, keys kept it.
+    init(_ table: SourceTable, settings: PostgresSourceSettings, trimmed: Set<String> = []) {
         let columns: [SourceTable.Column] = settings.selection(from: table)
-        definition = [settings.version, table.version] + columns.flatMap { [$0.name, $0.version] }
+        let versions: [String] = columns.flatMap { [$0.name, $0.version] }
+        definition = [settings.version, table.version] + versions + trimmed.sorted()
         partitions = table.partitions
         // In the catalog, `SET UNLOGGED` followed by `SET LOGGED` looks like `VACUUM FULL`.
         rewriteHash = table.staysLogged ? Fingerprint.of(definition + columns.map(\.altered)) : nil

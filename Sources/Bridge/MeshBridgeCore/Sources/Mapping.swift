@@ -42,13 +42,22 @@ package struct Mapping: Sendable {
     /// The top-level members of the body on which the address depends.
     package var addressFields: Set<String> { Set(addressPaths.compactMap(\.first)) }
 
+    /// The `addressFields` whose length does not matter. In `{json.a}{json.b}`, only a fixed length
+    /// of `a` keeps different rows apart.
+    var delimitedFields: Set<String> {
+        let joined: [[String]] = memberPaths(of: key.undelimitedVariables)
+        return addressFields.subtracting(joined.compactMap(\.first))
+    }
+
     /// The top-level members of the body that the conditions read.
     package var conditionFields: Set<String> { Set(conditionPaths.compactMap(\.first)) }
 
     var paths: [[String]] { addressPaths + conditionPaths + valuePaths.map(\.names) }
 
-    private var addressPaths: [[String]] {
-        addressVariables.flatMap { variable -> [[String]] in
+    private var addressPaths: [[String]] { memberPaths(of: addressVariables) }
+
+    private func memberPaths(of variables: [MessageVariable]) -> [[String]] {
+        variables.flatMap { variable -> [[String]] in
             switch variable {
             case .json(let path): [path]
             case .valueField(let path):
@@ -150,8 +159,12 @@ package struct Mapping: Sendable {
     }
 
     /// The write for a table's row as a JSON object, or nil if the filter excludes the row.
-    package func write(row: [UInt8], topic: String) throws(BridgeError) -> MappedWrite? {
-        try write(for: Self.parse(row: row, topic: topic))
+    ///
+    /// - Parameter record: the row's address, if it has a valid one. It can lack a value's padding.
+    func write(row: [UInt8], topic: String, at record: RecordAddress?) throws(BridgeError)
+        -> MappedWrite?
+    {
+        try write(for: Self.parse(row: row, topic: topic), at: record)
     }
 
     /// The deletion of a row, which needs to contain only the `addressFields`.
@@ -166,7 +179,9 @@ package struct Mapping: Sendable {
         return ParsedMessage(message)
     }
 
-    private func write(for received: ParsedMessage) throws(BridgeError) -> MappedWrite? {
+    private func write(for received: ParsedMessage, at record: RecordAddress? = nil)
+        throws(BridgeError) -> MappedWrite?
+    {
         var parsed = received
         let isEmpty = parsed.message.byteCount == 0
         if isEmpty, empty == .ignore { return nil }
@@ -177,7 +192,10 @@ package struct Mapping: Sendable {
             if let deleteWhen { deletes = try parsed.matches(deleteWhen, setting: "delete_when") }
         }
         if let id { parsed.setID(try render(id, for: parsed)) }
-        return try makeWrite(deletes ? .delete : effect(of: parsed), addressedBy: parsed)
+        let change: MappedWrite.Effect = try deletes ? .delete : effect(of: parsed)
+        guard let record else { return try makeWrite(change, addressedBy: parsed) }
+        return MappedWrite(
+            namespace: record.namespace, site: record.site, key: record.key, effect: change)
     }
 
     private func render(_ template: Template<MessageVariable>, for parsed: ParsedMessage)
