@@ -8,7 +8,7 @@ import MeshProcess
 struct Check: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Check the configuration, the token and the connection to every target.",
-        discussion: "It writes nothing, and is safe while the bridge is running.")
+        discussion: "It leaves no change behind, and is safe while the bridge is running.")
 
     @OptionGroup var file: ConfigurationOption
     @Flag(help: "Check only the configuration file.") var offline = false

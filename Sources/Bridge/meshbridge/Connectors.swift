@@ -7,7 +7,7 @@ import MeshClient
 ///
 /// A `SinkRunner` or `SourceRunner` drives it, and after any error closes it and opens it again.
 protocol Connector: Sendable {
-    /// Connects and disconnects, without changing anything or disturbing a running bridge.
+    /// Tries the first steps of `open`, without leaving a change or disturbing a running bridge.
     func check() async throws
     /// Connects, and creates what is missing at the target.
     func open() async throws
@@ -74,6 +74,13 @@ struct Received: Sendable {
     var beginsSnapshot: Bool = false
     /// The shards whose records the snapshot that begins here could not list.
     var missingShards: [MissingRange] = []
+    /// Nil if the source has only prepared its next step.
+    var activity: Recovery.Evidence? = .idle
+
+    /// What this result proves, once its messages are stored and acknowledged.
+    var evidence: Recovery.Evidence? {
+        activity == .idle && !messages.isEmpty ? .advanced : activity
+    }
 
     var isFull: Bool {
         messages.count >= Self.countMax || messages.reduce(0) { $0 + $1.byteCount } >= Self.bytesMax

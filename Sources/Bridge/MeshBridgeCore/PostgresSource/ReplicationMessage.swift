@@ -57,8 +57,9 @@ package enum ReplicationMessage: Equatable, Sendable {
     package static func confirmation(of position: LSN, unixMs: UInt64) -> [UInt8] {
         let microsecondsSince2000 = (unixMs &- 946_684_800_000) &* 1000
         let fields = [position, position, position, microsecondsSince2000]
+        // The last byte asks for a reply, which shows that an idle WAL sender still works.
         return [UInt8(ascii: "r")]
-            + fields.flatMap { withUnsafeBytes(of: $0.bigEndian, Array.init) } + [0]
+            + fields.flatMap { withUnsafeBytes(of: $0.bigEndian, Array.init) } + [1]
     }
 }
 

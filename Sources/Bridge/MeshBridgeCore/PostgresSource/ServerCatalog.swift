@@ -32,6 +32,10 @@ package struct ServerCatalog: Decodable, Sendable {
         ReplicationNames.sharedSlot(identity: identity, database: database, user: user)
     }
 
+    package func isInUse(by identity: BridgeIdentity) -> Bool {
+        slots.contains { $0.isActive && $0.name == sharedSlot(of: identity) }
+    }
+
     /// Returns the limits that are too low for a bridge, the other consumers and a backup.
     ///
     /// - Parameter shared: the bridge's slots on this server, which need not exist yet.

@@ -19,25 +19,6 @@ extension PQError {
 typealias PostgresConnection = PQConnection
 
 extension PostgresConnection {
-    convenience init(_ settings: PostgresSettings) throws {
-        try self.init(url: settings.url, credentials: settings.credentials)
-    }
-
-    convenience init(url: String, credentials: Credentials, replication: String? = nil) throws {
-        // The URL overrides what precedes it, and is overridden by what follows.
-        let options: KeyValuePairs<String, String?> = [
-            "application_name": "meshbridge", "connect_timeout": "10", "keepalives_idle": "20",
-            "keepalives_interval": "5", "tcp_user_timeout": "60000",
-            "target_session_attrs": "primary",
-            "sslmode": credentials.caFile.map { _ in "verify-full" }, "dbname": url,
-            "client_encoding": "UTF8", "user": credentials.username,
-            "password": try credentials.password(), "sslrootcert": credentials.caFile,
-            "sslcert": credentials.identity?.certificate, "sslkey": credentials.identity?.key,
-            "replication": replication,
-        ]
-        try self.init(Array(options), expandsURL: true)
-    }
-
     func run(_ sql: String) throws { _ = try takeRows(of: PQexec(handle, sql)) }
 
     /// Runs one statement. Parameters are in binary format, which for `text` is plain UTF-8.

@@ -58,21 +58,23 @@ struct PostgresSchema {
             ])
     }
 
-    /// Creates missing tables and columns, and returns the new tables.
-    func create() throws -> [String] {
-        var created: [String] = []
+    /// Creates the missing tables, and returns their names.
+    func createTables() throws -> [String] {
+        // IF NOT EXISTS would need the privilege even where nothing is missing.
+        let missing: [Table] = try tables.filter { try !exists($0) }
+        for table in missing {
+            let key = table.key.joined(separator: ", ")
+            try connection.run(
+                "CREATE TABLE \(table.name) (\(table.definition), PRIMARY KEY (\(key)))")
+        }
+        return missing.map(\.name)
+    }
+
+    func addColumns() throws {
         for table in tables {
-            // IF NOT EXISTS would need the privilege even where nothing is missing.
-            if try !exists(table) {
-                let key = table.key.joined(separator: ", ")
-                try connection.run(
-                    "CREATE TABLE \(table.name) (\(table.definition), PRIMARY KEY (\(key)))")
-                created.append(table.name)
-            }
             try requireKey(of: table)
             for statement in try additions(to: table) { try connection.run(statement) }
         }
-        return created
     }
 
     /// Returns the JSON of a namespace's first and last rows, which the primary key finds at once.

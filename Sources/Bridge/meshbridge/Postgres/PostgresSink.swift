@@ -15,6 +15,12 @@ actor PostgresSink: CheckpointingSink {
         var tables: [String: PostgresTable] = [:]
     }
 
+    /// An ALTER TABLE that waits for a long query would hold up all other readers.
+    private static let beginSetup: String = """
+        BEGIN; SELECT pg_advisory_xact_lock(hashtextextended('meshbridge', 0));
+        SET LOCAL lock_timeout = '2s'
+        """
+
     private let executor = BlockingExecutor("postgres")
     nonisolated var unownedExecutor: UnownedSerialExecutor { executor.asUnownedSerialExecutor() }
 
@@ -36,18 +42,26 @@ actor PostgresSink: CheckpointingSink {
     var window: SendWindow { .batch }
     var warning: String? { unseenFields.warning }
 
-    func check() async throws { try await connect().check() }
+    /// Adding a column would lock out a table's readers, so only new tables are rehearsed.
+    func check() throws {
+        let schema: PostgresSchema = try connect()
+        try schema.check()
+        try schema.connection.run(Self.beginSetup)
+        _ = try schema.createTables()
+        try schema.connection.run("ROLLBACK")
+    }
+
     func keepAlive() throws { try current.requireOpen().progress.requireSameTables() }
     func close() { current = nil }
 
-    private func connect() async throws -> PostgresSchema {
-        let connection = try PostgresConnection(settings)
-        try await connection.requireOwnSession { try PostgresConnection(settings) }
+    private func connect() throws -> PostgresSchema {
+        let connection = try PostgresConnection(
+            url: settings.url, credentials: settings.credentials)
         return PostgresSchema(settings: settings, namespaces: namespaces, connection: connection)
     }
 
-    func open() async throws {
-        let schema = try await connect()
+    func open() throws {
+        let schema = try connect()
         // The server's keepalives release the lock of a bridge whose host has lost power.
         try schema.connection.run(
             """
@@ -64,13 +78,9 @@ actor PostgresSink: CheckpointingSink {
 
     private func prepare(_ schema: PostgresSchema) throws -> Session {
         let connection = schema.connection
-        // An ALTER TABLE that waits for a long query would hold up all other readers.
-        try connection.run(
-            """
-            BEGIN; SELECT pg_advisory_xact_lock(hashtextextended('meshbridge', 0));
-            SET LOCAL lock_timeout = '2s'
-            """)
-        let created = try schema.create()
+        try connection.run(Self.beginSetup)
+        let created = try schema.createTables()
+        try schema.addColumns()
         let progress = try PostgresProgress(schema: schema, sinkName: sinkName)
         try progress.reconcile(createdTables: created)
         // A TRUNCATE is detected by a change of the table's file (its filenode). Commit the new

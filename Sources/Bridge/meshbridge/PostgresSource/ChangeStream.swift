@@ -10,6 +10,7 @@ import MeshPQ
 final class ChangeStream {
     /// The limit for the changes of all sources together that are not in the mesh yet.
     private static let bufferedBytesMax: Int = 6 << 20
+    private static let silenceMax: Duration = .seconds(20)
 
     private struct HiddenPartitions: Error, CustomStringConvertible { let description: String }
 
@@ -19,6 +20,8 @@ final class ChangeStream {
         let slotStart: LSN
         let opened: ContinuousClock.Instant = .now
         var progress: StreamProgress
+        /// Since when the stream has waited for the server, which should answer every heartbeat.
+        var waitingSince: ContinuousClock.Instant?
         var lastConfirmation: (position: LSN, time: ContinuousClock.Instant) = (0, .now)
 
         mutating func reach(_ end: LSN) { progress.reach(end, age: .now - opened) }
@@ -49,6 +52,9 @@ final class ChangeStream {
         return server
     }
 
+    var isSilent: Bool { session?.waitingSince.map { .now - $0 > Self.silenceMax } ?? false }
+
+    func serves(_ source: String) -> Bool { served.contains { $0.source == source } }
     func follower(_ source: String) throws -> TableFollower { try followers[source].requireOpen() }
 
     func attach(
@@ -141,8 +147,12 @@ final class ChangeStream {
                 || served.reduce(0) { $0 + $1.bufferedBytes } > Self.bufferedBytesMax
             switch isBlocked ? nil : try connection.next(until: .now) {
             case nil: pause = .init(milliseconds: 10)
-            case .timeout: pause = .init(socket: connection.socket, milliseconds: 100)
-            case .data(let bytes): try dispatch(ReplicationMessage(bytes), byteCount: bytes.count)
+            case .timeout:
+                if session?.waitingSince == nil { session?.waitingSince = .now }
+                pause = .init(socket: connection.socket, milliseconds: 100)
+            case .data(let bytes):
+                session?.waitingSince = nil
+                try dispatch(ReplicationMessage(bytes), byteCount: bytes.count)
             case .end: throw BridgeError("PostgreSQL ended the replication stream")
             }
         }

@@ -22,6 +22,8 @@ actor PostgresSource: RowSource {
 
     private static let waitReason: String =
         "the snapshot waits for open transactions in PostgreSQL to end"
+    private static let silenceReason: String = "PostgreSQL's WAL sender does not respond"
+    private static let working: Received = Received(waiting: 1, activity: .working)
     /// The delay before a withheld snapshot is retried.
     private static let withheldInterval: Duration = .seconds(300)
     /// An unread stream blocks the other sources, and an unread snapshot holds back `VACUUM` in the
@@ -118,12 +120,13 @@ actor PostgresSource: RowSource {
             case .idle:
                 try await database.attach(source.name, at: checkpoint.position)
                 phase = .stream
-                return Received()
+                return Received(activity: nil)
             case .stream: return try await receiveChanges(pacing: pacing)
             case .snapshot(let snapshot): return try await receive(from: snapshot)
             case .withheld(let end):
                 try await Task.sleep(for: .seconds(1))
                 if .now > end { phase = .idle }
+                return Self.working
             }
         } catch let reason as SnapshotNeeded {
             Log.info(source.name, "taking a snapshot: \(reason)")
@@ -134,8 +137,8 @@ actor PostgresSource: RowSource {
             hasWritten = true
             try await database.setHold(.released, of: source.name)
             phase = .queued(nil)
+            return Received(waiting: 1, activity: nil)
         }
-        return Received(waiting: 1)
     }
 
     func acknowledge() async throws {
@@ -180,8 +183,9 @@ actor PostgresSource: RowSource {
             monitor?.setWarning("no_match", warning)
             await detach()
             phase = .withheld(until: .now + Self.withheldInterval)
+            monitor?.setDelay("the source follows no changes while its mapping excludes every row")
             try await database.dropSlotIfUnused()
-            return Received(waiting: 1)
+            return Self.working
         }
         if let received = try snapshot.next() { return received }
         phase = .idle
@@ -189,13 +193,14 @@ actor PostgresSource: RowSource {
         try await store(snapshot.position)
         Log.info(source.name, "the snapshot is complete")
         filterMatches = snapshot.matches
-        return Received()
+        return Received(activity: .advanced)
     }
 
     private func receiveChanges(pacing: SourcePacing) async throws -> Received {
-        guard let batch = try await database.nextBatch(for: source.name) else {
-            return Received(waiting: 1)
-        }
+        let next: TableFollower.Batch? = try await database.nextBatch(for: source.name)
+        let (isServed, isSilent) = try await database.streamStatus(for: source.name)
+        monitor?.setDelay(isSilent ? Self.silenceReason : nil)
+        guard let batch = next else { return Self.working }
         filterMatches.add(batch.rows.matches)
         monitor?.setWarning("no_match", filterMatches.warning(for: source.mapping))
         monitor?.setWarning("table", batch.tableWarning)
@@ -212,15 +217,19 @@ actor PostgresSource: RowSource {
             try await store(batch.attempted)
             unacknowledged = batch.applied
         }
-        return Received(messages: messages, waiting: batch.mayHaveBacklog ? 1 : 0)
+        return Received(
+            messages: messages, waiting: batch.mayHaveBacklog ? 1 : 0,
+            activity: isServed || !messages.isEmpty ? .idle : .working)
     }
 
     private func beginSnapshot(after earlier: WriterBarrier?) async throws -> Received {
         guard let turn = try await database.takeSnapshotTurn(source.name) else {
-            return Received(waiting: 1)
+            return Self.working
         }
         let own = SourceDatabase(
             try turn.connect(settings), settings: settings, names: names, mapping: source.mapping)
+        // A slot retains WAL, so a source that cannot take its snapshot must not create one.
+        if turn.slotToCreate != nil { try TableSnapshot.rehearse(own, in: turn.connect(settings)) }
         let mapper: RowMapper = try own.prepare()
         try turn.createSlot(settings) { monitor?.markWaiting(Self.waitReason) }
         var barrier = WriterBarrier(mapper)
@@ -232,12 +241,14 @@ actor PostgresSource: RowSource {
             try await database.detach(source.name)
             monitor?.setDelay(Self.waitReason)
             phase = .queued(barrier)
-            return Received(waiting: 1)
+            return Self.working
         }
         monitor?.setDelay(nil)
         try await database.setHold(.from(start), of: source.name)
         let inventory = try RecordInventory(
             own.connection, mapping: source.mapping, ownSite: identity.site)
+        // Listing the records of a large table takes a while.
+        monitor?.markRunning(.working)
         let missing: [MissingRange] = try await mirrorState.readRecords(within: checkpoint) {
             try inventory.add($0)
         }
@@ -245,7 +256,7 @@ actor PostgresSource: RowSource {
         phase = .snapshot(
             try TableSnapshot(own, mapper: mapper, inventory: inventory, turn: turn, start: start))
         isSnapshotRequested = false
-        return Received(waiting: 1, beginsSnapshot: true, missingShards: missing)
+        return Received(waiting: 1, beginsSnapshot: true, missingShards: missing, activity: nil)
     }
 
     private func store(_ position: ReplicationCheckpoint.Position) async throws {

@@ -10,6 +10,8 @@ import MeshClient
 /// They are kept in a temporary table, because the bridge has little memory and no disk.
 final class RecordInventory {
     private static let table = "pg_temp.meshbridge_records"
+    static let creation: String =
+        #"CREATE TABLE \#(table) (record text COLLATE "C" PRIMARY KEY, digest text)"#
 
     private let connection: PostgresConnection
     private let mapping: Mapping
@@ -20,8 +22,7 @@ final class RecordInventory {
 
     init(_ connection: PostgresConnection, mapping: Mapping, ownSite: String) throws {
         (self.connection, self.mapping, self.ownSite) = (connection, mapping, ownSite)
-        try connection.run(
-            #"CREATE TABLE \#(Self.table) (record text COLLATE "C" PRIMARY KEY, digest text)"#)
+        try connection.run(Self.creation)
     }
 
     var hadRecords: Bool { !isPerSite.isEmpty }

@@ -21,10 +21,17 @@ final class ReplicationConnection {
 
     /// Connects to a WAL sender.
     convenience init(_ settings: PostgresSourceSettings) throws {
-        self.init(try PostgresConnection(source: settings, replication: "database"))
+        let connection: PostgresConnection
+        do {
+            connection = try PostgresConnection(source: settings, replication: "database")
+        } catch let error as PQError where error.message.contains("parameter: replication") {
+            throw BridgeError(
+                "PostgreSQL: the pooler passes on no replication connections; connect directly, "
+                    + "or through PgBouncer 1.23 or later")
+        }
+        self.init(connection)
     }
 
-    var processID: Int32 { PQbackendPID(handle) }
     var socket: Int32 { PQsocket(handle) }
 
     /// Returns the system identifier and the timeline.

@@ -110,6 +110,11 @@ actor SharedDatabase {
         return try follower.takeBatch()
     }
 
+    /// Whether the stream reads for the source yet, and whether the server has stopped responding.
+    func streamStatus(for source: String) throws -> (isServed: Bool, isSilent: Bool) {
+        try (stream.serves(source), stream.isSilent)
+    }
+
     /// Notes that the source's last batch is in the mesh, along with `stored`.
     func confirm(_ source: String, stored: ReplicationCheckpoint.Position?) throws {
         guard let stored else { return }

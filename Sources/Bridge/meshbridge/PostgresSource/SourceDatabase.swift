@@ -76,10 +76,10 @@ final class SourceDatabase {
     }
 
     /// Whether some session waits for a lock that a server process holds.
-    func isBlocked(by process: Int32) throws -> Bool {
+    func isBlocked(by process: String) throws -> Bool {
         let sql =
             "SELECT 1 FROM pg_locks WHERE NOT granted AND $1::text::int = ANY (pg_blocking_pids(pid))"
-        return try !connection.query(sql, text: "\(process)").isEmpty
+        return try !connection.query(sql, text: process).isEmpty
     }
 
     /// Whether queries see a streamed transaction yet. Until they do, it holds the lock on its id.

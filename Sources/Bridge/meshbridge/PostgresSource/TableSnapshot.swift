@@ -9,6 +9,7 @@ final class TableSnapshot {
     private let database: SourceDatabase
     private let mapper: RowMapper
     private let inventory: RecordInventory
+    private let serverProcess: String
     /// Nil after the last row.
     private var connection: ReplicationConnection?
     private var rowsRead: UInt64 = 0
@@ -20,10 +21,10 @@ final class TableSnapshot {
         turn: SnapshotTurn, start: LSN
     ) throws {
         let session: PostgresConnection = try turn.connect(database.settings)
+        serverProcess = try session.serverProcess()
         let view: SnapshotView = try Self.begin(in: session, marking: database.connection)
         let connection = ReplicationConnection(session)
-        let columns = mapper.columns.map(\.quotedName).joined(separator: ", ")
-        try connection.run("COPY (SELECT \(columns) FROM \(mapper.table.reference)) TO STDOUT")
+        try connection.run("COPY (\(Self.query(for: mapper))) TO STDOUT")
         // A table that was rewritten before COPY locked it looks empty to this transaction.
         try database.requireUnchanged(mapper)
         position = .init(
@@ -33,6 +34,26 @@ final class TableSnapshot {
         self.mapper = mapper
         self.inventory = inventory
         self.connection = connection
+    }
+
+    /// Takes the first steps of a snapshot, including the table's publication, and rolls them back.
+    static func rehearse(_ database: SourceDatabase, in session: PostgresConnection) throws {
+        // If a rollback fails, the connection is lost, and the server rolls back by itself.
+        defer {
+            for connection in [database.connection, session] { try? connection.run("ROLLBACK") }
+        }
+        _ = try begin(in: session, marking: database.connection)
+        try database.connection.run("BEGIN")
+        let mapper: RowMapper = try database.prepare()
+        try database.connection.run(RecordInventory.creation)
+        // The other session must not wait for the table while this one still locks it.
+        try database.connection.run("ROLLBACK")
+        try session.run("\(query(for: mapper)) LIMIT 0")
+    }
+
+    private static func query(for mapper: RowMapper) -> String {
+        let columns: String = mapper.columns.map(\.quotedName).joined(separator: ", ")
+        return "SELECT \(columns) FROM \(mapper.table.reference)"
     }
 
     private static func begin(in session: PostgresConnection, marking other: PostgresConnection)
@@ -64,7 +85,7 @@ final class TableSnapshot {
 
     /// Whether a statement such as `ALTER TABLE` waits for the snapshot.
     func blocksOthers() throws -> Bool {
-        try connection.map { try database.isBlocked(by: $0.processID) } ?? false
+        try isReading && database.isBlocked(by: serverProcess)
     }
 
     /// Returns changed rows, then the removals of records without a row, and then nil.
@@ -86,7 +107,8 @@ final class TableSnapshot {
             if let message { batch.add(message) }
         }
         let waiting = max(mapper.table.estimatedRows, rowsRead + 1) - rowsRead
-        return Received(messages: try inventory.match(batch.messages), waiting: waiting)
+        return Received(
+            messages: try inventory.match(batch.messages), waiting: waiting, activity: .working)
     }
 
     private func nextRemovals() throws -> Received? {
@@ -94,7 +116,9 @@ final class TableSnapshot {
         let removals = try inventory.nextUnmatched().map {
             Message(topic: topic, row: nil, record: $0)
         }
-        guard removals.isEmpty else { return Received(messages: removals, waiting: 1) }
+        guard removals.isEmpty else {
+            return Received(messages: removals, waiting: 1, activity: .working)
+        }
         // This commit also flushes the WAL, so a crash cannot undo what the snapshot saw.
         try inventory.drop()
         return nil

@@ -9,6 +9,8 @@ import Synchronization
 /// runner updates it, and the `StatusReporter` and the metrics page read it. A bridge process is a
 /// *standby* while another bridge holds the lock on the connector's target.
 final class Monitor: Sendable {
+    /// The topic of the warning that a sink cannot store its progress.
+    static let progressTopic: String = "progress"
     private static let standbyInterval = Duration.seconds(2)
 
     struct Reading {
@@ -24,6 +26,7 @@ final class Monitor: Sendable {
         fileprivate var serverDelayReason: String?
         fileprivate var laggingSince: ContinuousClock.Instant?
         fileprivate var lastFailure: ContinuousClock.Instant?
+        fileprivate var recovery: Recovery = Recovery()
         fileprivate var hasNewControls = false
         fileprivate var warnedNamespaces: Set<String> = []
 
@@ -39,6 +42,7 @@ final class Monitor: Sendable {
     let keys: ConnectorKeys
     private let mesh: MeshSession
     private let state: Mutex<Reading>
+    private let started: ContinuousClock.Instant = .now
 
     init(_ status: ConnectorStatus, mesh: MeshSession) {
         name = status.connector
@@ -82,17 +86,25 @@ final class Monitor: Sendable {
         countFailure()
     }
 
-    /// Records that the source or sink has opened, so this process is not a standby.
+    /// Records that the source or sink has opened, so this process is not a standby. Like any
+    /// other start, that does not show that it runs.
     func markConnected() {
         update { condition in
             condition.role = .active
-            if condition.reported.state == .standby { condition.reported.state = .running }
+            if condition.reported.state == .standby { condition.reported.state = .stopped }
         }
     }
 
-    func markRunning(events: Int = 0) {
-        state.withLock { $0.events += UInt64(events) }
-        let cause: String? = state.withLock { $0.missingShardReason ?? $0.serverDelayReason }
+    /// Reports the connector as running, if the evidence suffices and nothing holds it up.
+    func markRunning(_ evidence: Recovery.Evidence?, events: Int = 0) {
+        guard let evidence else { return }
+        let now: Duration = .now - started
+        let cause: String? = state.withLock { reading in
+            reading.events += UInt64(events)
+            let failure: String? = reading.recovery.observe(evidence, at: now)
+            let delay: String? = reading.missingShardReason ?? reading.serverDelayReason
+            return delay ?? reading.condition.reported.warnings?[Self.progressTopic] ?? failure
+        }
         enter(cause == nil ? .running : .retrying, as: .active, error: cause)
     }
 
@@ -110,7 +122,7 @@ final class Monitor: Sendable {
         state.withLock { $0.missingShardReason = ranges.first?.message }
     }
 
-    /// A sink whose server delays events counts as retrying, from the next `markRunning`.
+    /// A connector that has to wait for a server counts as retrying, from the next `markRunning`.
     func setDelay(_ reason: String?) { state.withLock { $0.serverDelayReason = reason } }
 
     func setLag(events: UInt64, age: Duration?) {
@@ -161,21 +173,22 @@ final class Monitor: Sendable {
 
     /// Repeats `attempt` with back-off until it returns. Throws only on cancellation.
     func retrying<Value>(_ attempt: () async throws -> Value) async throws -> Value {
-        var backoff = Backoff()
         while true {
             do { return try await attempt() } catch is Standby {
+                state.withLock { $0.recovery = Recovery() }
                 setLag(events: 0, age: nil)
                 enter(.standby, as: .standby, error: nil)
                 try await Task.sleep(for: Self.standbyInterval)
             } catch {
                 try Task.checkCancellation()
-                let before = reading.condition
-                if before.reported.state == .running { backoff = Backoff() }
+                let reason: String = describe(error)
+                let delay: Duration = state.withLock {
+                    $0.recovery.fail(reason, jitter: .random(in: 0...1))
+                }
+                let isStandby: Bool = reading.condition.role == .standby
                 countFailure()
-                enter(
-                    .retrying, as: before.role == .standby ? .standby : .disconnected,
-                    error: describe(error))
-                try await Task.sleep(for: backoff.next(jitter: .random(in: 0...1)))
+                enter(.retrying, as: isStandby ? .standby : .disconnected, error: reason)
+                try await Task.sleep(for: delay)
             }
         }
     }

@@ -87,7 +87,7 @@ struct SourceRunner: Sendable {
             if !received.messages.isEmpty { try await source.acknowledge() }
             if received.waiting == 0 { behindSince = nil }
             monitor.setLag(events: received.waiting, age: behindSince.map { .now - $0 })
-            monitor.markRunning(events: received.messages.count)
+            monitor.markRunning(received.evidence, events: received.messages.count)
         }
     }
 }

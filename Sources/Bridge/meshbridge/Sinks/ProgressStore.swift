@@ -99,13 +99,14 @@ actor ProgressStore {
         do {
             try await journal.save(update, of: progress)
             (savedAt, unsavedEvents) = (.now, 0)
-            monitor.setWarning("progress", nil)
+            monitor.setWarning(Monitor.progressTopic, nil)
         } catch {
             current?.restore(update)
             guard !Task.isCancelled else { return }
             // A slow attempt delays deliveries, so wait four times its duration before the next.
             retryAt = .now + Self.saveInterval + began.duration(to: .now) * 4
-            monitor.setWarning("progress", "cannot store the progress: \(describe(error))")
+            monitor.setWarning(
+                Monitor.progressTopic, "cannot store the progress: \(describe(error))")
         }
     }
 

@@ -183,7 +183,9 @@ actor SinkDispatcher {
             // checkpointing sink that is recovering from an error: the commit may still fail.
             let hasRecovered = exchange(&isWaitShown, with: false) || !connection.isCheckpointing
             let hasMoreToSend = queue.blocking != nil && queue.pauseReason == nil
-            if hasRecovered, hasMoreToSend { monitor.markRunning() }
+            if hasRecovered, hasMoreToSend {
+                monitor.markRunning(connection.isCheckpointing ? .working : .advanced)
+            }
         }
         let wasLastSendRefused = exchange(
             &followsRefusal, with: failure == nil && report.hasRefusal)

@@ -65,6 +65,7 @@ final class SinkRunner: Sendable {
                     if error is Standby {
                         await positions.forget()
                         monitor.setWarning("reset", nil)
+                        monitor.setWarning(Monitor.progressTopic, nil)
                     }
                     // The current task may have been cancelled, so clean up in a new task.
                     await Task {
@@ -106,7 +107,7 @@ final class SinkRunner: Sendable {
                     if batch.events.isEmpty { try await dispatcher.idle() }
                     try await replayer.serveRequests(planner)
                 }
-                if hasDeliveredBatch, batch.progress == nil { monitor.markRunning() }
+                if hasDeliveredBatch, batch.progress == nil { monitor.markRunning(.idle) }
             }
         }
     }
@@ -131,7 +132,7 @@ final class SinkRunner: Sendable {
                 count += more.count
             }
         }
-        try await finish(batch, events: count)
+        try await finish(batch, events: count, isResetting: planner.isResetting)
     }
 
     private func plan(_ batch: PageBatch, with planner: inout DeliveryPlanner) async throws
@@ -156,7 +157,7 @@ final class SinkRunner: Sendable {
         return isDone
     }
 
-    private func finish(_ batch: PageBatch, events: Int) async throws {
+    private func finish(_ batch: PageBatch, events: Int, isResetting: Bool) async throws {
         guard let update = batch.progress else { return }
         if let gap = batch.gap { try await retryingInPlace { try await monitor.reportGap(gap) } }
         try await positions.advance(by: update, events: events, isCaughtUp: batch.isCaughtUp)
@@ -165,7 +166,10 @@ final class SinkRunner: Sendable {
         lag.setCaughtUp(batch.isCaughtUp)
         if batch.isCaughtUp { monitor.setWarning("reset", nil) }
         monitor.setMissing(batch.missing)
-        monitor.markRunning(events: events)
+        // Any failure of a checkpointing sink restarts a reset.
+        let hasAdvanced: Bool = events > 0 && !(isResetting && connection.isCheckpointing)
+        let activity: Recovery.Evidence = batch.isCaughtUp ? .idle : .working
+        monitor.markRunning(hasAdvanced ? .advanced : activity, events: events)
     }
 
     /// Retries `work` while the feed stays connected, because reconnecting would restart a reset.
