@@ -276,7 +276,9 @@ targets += [
     unit.tests("MeshStoreTests", list(fixtures, ["MeshSQLite", "MeshContentStore"], sqlite)),
     unit.tests(
         "MeshRulesTests",
-        list(fixtures, ["MeshSQLite", "MeshOracle", "MeshIndex", "MeshQuery", "MeshPostgres"])),
+        list(
+            fixtures,
+            ["MeshSQL", "MeshSQLite", "MeshOracle", "MeshIndex", "MeshQuery", "MeshPostgres"])),
     unit.tests("MeshEngineTests", list(fixtures, protocols, ["MeshEngine", "MeshHealth"])),
     unit.tests(
         "MeshRuntimeTests", list(fixtures, protocols, ["MeshBundle", "MeshEngine", "MeshRuntime"])),

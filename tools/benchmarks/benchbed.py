@@ -102,13 +102,12 @@ def wait_for(url: str, process: Process, log: Path) -> None:
     sys.exit(f"nothing answers at {url}")
 
 
-def product_rows(folder: Path, count: int, lowest_price: int = 0) -> Path:
+def product_rows(folder: Path, count: int, lowest_price: int = 0, lowest_stock: int = 0) -> Path:
     """A CSV file with five columns, of which `sku` is the key."""
     path = folder / "rows.csv"
     with open(path, "w") as file:
         file.write("sku,name,price,stock,text\n")
         for n in range(count):
-            file.write(
-                f'{n:08d},"Jeans, size {n % 60}",{lowest_price + n % 9000},{n % 50},{"long words about it " * 9}\n'
-            )
+            price, stock = lowest_price + n % 9000, lowest_stock + n % 50
+            file.write(f'{n:08d},"Jeans, size {n % 60}",{price},{stock},{"long words about it " * 9}\n')
     return path

@@ -20,13 +20,52 @@ struct IndexWriter {
         let shape: UInt8
     }
 
+    /// The statements for a table of list items or of text, whose rows belong to one of `rows`.
+    private struct ChildTable {
+        let select: String
+        let delete: String
+        let insertionTarget: String
+
+        init(_ name: String, parent: String, columns: [String]) {
+            let list: String = columns.joined(separator: ", ")
+            select = "SELECT \(list) FROM \(name) WHERE \(parent) = ? ORDER BY rowid"
+            delete = "DELETE FROM \(name) WHERE \(parent) = ?"
+            insertionTarget = "\(name)(\(parent), \(list))"
+        }
+    }
+
+    private typealias Row = [SQLValue]
+
     private let tables: IndexTables
     private let db: Database
+    /// The columns of `tables.rows` that depend on the record's value.
+    private let valueColumns: [String]
+    private let selectRows: String
+    private let children: [ChildTable]
+    /// Consecutive records mostly change the same columns.
+    private var lastUpdate: (columns: [Int], sql: String) = ([], "")
     private var countDeltas: [StatisticKey: Int] = [:]
 
     init(_ tables: IndexTables, _ db: Database) {
+        func names(_ fields: [IndexDefinition.Field]) -> [String] {
+            fields.indices.flatMap { ["f\($0)", "s\($0)"] }
+        }
         self.tables = tables
         self.db = db
+        valueColumns = names(tables.extractor.fields) + ["counted"]
+        selectRows = """
+            SELECT \(valueColumns.joined(separator: ", ")), id FROM \(tables.rows)
+            WHERE key = ? AND site = ? ORDER BY entry
+            """
+        var children = [ChildTable(tables.members, parent: "doc", columns: ["field", "f", "s"])]
+        for (number, list) in tables.extractor.lists.enumerated() {
+            children.append(
+                ChildTable(tables.elements(number), parent: "doc", columns: names(list.fields)))
+        }
+        if !tables.definition.texts.isEmpty {
+            children.append(ChildTable(tables.texts, parent: "rowid", columns: tables.textColumns))
+        }
+        self.children = children
     }
 
     /// Replaces a key's rows; nil removes them. If the namespace's audience has changed, such as
@@ -34,9 +73,22 @@ struct IndexWriter {
     mutating func put(_ state: KeyState?, of key: RecordKey, in scope: Scope) throws {
         guard IndexTables.audience(of: scope) == tables.audience else { return }
         let name = KeyName(scope: scope, key: key)
-        try remove(Self.rowKey(of: name))
-        for (entry, version) in (state?.listed ?? []).enumerated() {
-            try add(tables.extractor.extract(version.record), of: name, entry: entry)
+        let stored: [(id: SQLValue, values: Row)] = try db.rows(
+            selectRows, list: Self.rowKey(of: name)
+        ) { row in (row["id"].value, (0..<row.count - 1).map { row[$0].value }) }
+        for row in stored { uncount(row.values) }
+        let versions: [StoredVersion] = state?.listed ?? []
+        for (entry, version) in versions.enumerated() {
+            let extract: ExtractedFields = tables.extractor.extract(version.record)
+            if entry < stored.count {
+                try update(stored[entry].id, from: stored[entry].values, to: extract)
+            } else {
+                try add(extract, of: name, entry: entry)
+            }
+        }
+        for row in stored.dropFirst(versions.count) {
+            try db.run("DELETE FROM \(tables.rows) WHERE id = ?", row.id)
+            for table in children { try db.run(table.delete, row.id) }
         }
     }
 
@@ -58,24 +110,32 @@ struct IndexWriter {
         }
     }
 
-    private mutating func remove(_ rowKey: [SQLValue]) throws {
-        let rows = try db.rows(
-            "SELECT id, counted FROM \(tables.rows) WHERE key = ? AND site = ?", list: rowKey
-        ) { (id: $0["id"].value, counted: $0["counted"].bytes) }
-        for row in rows {
-            let id: [SQLValue] = [row.id]
-            // `counted` lists the (field, shape) pairs that the row added to the statistics.
-            var counted = row.counted[...]
-            while let field = counted.popFirst(), let shape = counted.popFirst() {
-                countDeltas[StatisticKey(field: field, shape: shape), default: 0] -= 1
+    /// Sets only the columns that differ, because SQLite rewrites the index of each that is set.
+    private mutating func update(_ id: SQLValue, from old: Row, to extract: ExtractedFields) throws
+    {
+        let new: Row = countedValues(of: extract)
+        let changed: [Int] = new.indices.filter { new[$0] != old[$0] }
+        if changed != lastUpdate.columns {
+            let list: String = changed.map { "\(valueColumns[$0]) = ?" }.joined(separator: ", ")
+            lastUpdate = (changed, "UPDATE \(tables.rows) SET \(list) WHERE id = ?")
+        }
+        if !changed.isEmpty { try db.run(lastUpdate.sql, list: changed.map { new[$0] } + [id]) }
+        for (table, rows) in zip(children, try childRows(of: extract)) {
+            let stored: [Row] = try db.rows(table.select, id) { row in
+                (0..<row.count).map { row[$0].value }
             }
-            try db.run("DELETE FROM \(tables.rows) WHERE id = ?", list: id)
-            for table in [tables.members] + tables.extractor.lists.indices.map(tables.elements) {
-                try db.run("DELETE FROM \(table) WHERE doc = ?", list: id)
-            }
-            if !tables.definition.texts.isEmpty {
-                try db.run("DELETE FROM \(tables.texts) WHERE rowid = ?", list: id)
-            }
+            if stored == rows { continue }
+            try db.run(table.delete, id)
+            for row in rows { try insert(table.insertionTarget, [id] + row) }
+        }
+    }
+
+    /// The column `counted` lists the (field, shape) pairs that a row added to the statistics.
+    private mutating func uncount(_ values: Row) {
+        guard case .bytes(let pairs)? = values.last else { return }
+        var counted: ArraySlice<UInt8> = pairs[...]
+        while let field = counted.popFirst(), let shape = counted.popFirst() {
+            countDeltas[StatisticKey(field: field, shape: shape), default: 0] -= 1
         }
     }
 
@@ -88,28 +148,36 @@ struct IndexWriter {
 
     mutating func add(_ extract: ExtractedFields, of name: KeyName, entry: Int) throws {
         let rowKey: [SQLValue] = Self.rowKey(of: name) + [.int(Int64(entry))]
+        let values: Row = countedValues(of: extract)
+        try insert(tables.rows, [.null] + rowKey + values)
+        let id = SQLValue.int(db.lastInsertedRowID)
+        for (table, rows) in zip(children, try childRows(of: extract)) {
+            for row in rows { try insert(table.insertionTarget, [id] + row) }
+        }
+    }
+
+    /// Adds a record to the statistics, and returns its `valueColumns`.
+    private mutating func countedValues(of extract: ExtractedFields) -> Row {
         let countedKeys = Self.statisticKeys(of: extract, tables.extractor)
         for statistic in countedKeys { countDeltas[statistic, default: 0] += 1 }
-        let counted: [UInt8] = countedKeys.flatMap { [$0.field, $0.shape] }
+        let counted: [UInt8] = countedKeys.sorted { ($0.field, $0.shape) < ($1.field, $1.shape) }
+            .flatMap { [$0.field, $0.shape] }
         let countedColumn: SQLValue = counted.isEmpty ? .null : .bytes(counted)
-        try insert(
-            tables.rows, [.null] + rowKey + extract.fields.flatMap(Self.columns) + [countedColumn])
-        let id = SQLValue.int(db.lastInsertedRowID)
-        for (field, cell) in extract.implicitListValues {
-            try insert(tables.members, [id, .int(Int64(field))] + Self.columns(cell))
+        return extract.fields.flatMap(Self.columns) + [countedColumn]
+    }
+
+    /// A record's rows in each of `children`.
+    private func childRows(of extract: ExtractedFields) throws -> [[Row]] {
+        let members: [Row] = extract.implicitListValues.map {
+            [SQLValue.int(Int64($0.field))] + Self.columns($0.cell)
         }
-        for (list, elements) in extract.elements.enumerated() {
-            for cells in elements {
-                try insert(tables.elements(list), [id] + cells.flatMap(Self.columns))
-            }
+        var all: [[Row]] = [members]
+        for list in extract.elements { all.append(list.map { $0.flatMap(Self.columns) }) }
+        if extract.texts.isEmpty { return all }
+        let texts: Row = try extract.texts.map {
+            SQLValue.text(try TextSearch.indexed($0, tables.definition.tokenizer))
         }
-        guard !extract.texts.isEmpty else { return }
-        let texts = try extract.texts.map {
-            try TextSearch.indexed($0, tables.definition.tokenizer)
-        }
-        try insert(
-            "\(tables.texts)(rowid, \(tables.textColumns.joined(separator: ", ")))",
-            [id] + texts.map { SQLValue.text($0) })
+        return all + [[texts]]
     }
 
     private static func statisticKeys(of extract: ExtractedFields, _ extractor: FieldExtractor)

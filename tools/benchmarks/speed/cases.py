@@ -15,6 +15,7 @@ from load import INCREMENT, KEYS, OVERWRITE, PUBLISH, PUT, TILL, VALUE, Load, ge
 
 from . import growth
 from .bulk import ROWS, Export, Feed, Fill, Import, Newest, Scan, SignatureChecks, SQLiteImport
+from .reprice import repricing
 from .rounds import Comparison, Factory, Plan, Report
 from .spaced import spaced_orders
 from .subjects import Nats, Site, StaticFiles, Subject
@@ -101,6 +102,7 @@ GROUPS: dict[str, dict[str, Callable[[Plan], Report]]] = {
         "put-5ms": writes(PUT, PUBLISH, 1, slow_disk=True),
         "till-5ms": writes(TILL, NATS_ORDER, 1, copies=2, slow_disk=True),
         "tills": tills_beside_bulk,
+        "reprice": repricing,
     },
     "goals": {
         "put-1": writes(PUT, PUBLISH, 1),

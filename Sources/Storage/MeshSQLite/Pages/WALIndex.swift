@@ -26,6 +26,7 @@ final class WALIndex {
     private static let checkpointLock: Int32 = 1
     private static let frameCountOffset: Int = 16
     private static let saltOffset: Int = 32
+    private static let copiedFrameCountOffset: Int = 96
     /// The byte at which the marks of `readMarkLocks` begin.
     private static let marksOffset: Int = 104
     private static let unusedMark: UInt32 = .max
@@ -35,6 +36,8 @@ final class WALIndex {
     var header: UnsafeRawPointer?
     /// The same connection's log, which must learn when the write lock is released.
     var log: WALFrames?
+    /// SQLite takes the write lock to reread a torn header, which could fail the writer's `BEGIN`.
+    var mayTakeWriteLock: Bool = true
     /// Recovery holds the checkpoint lock too.
     private var isCheckpointing: Bool = false
     private var regions: [UnsafeMutableRawPointer] = []
@@ -54,6 +57,11 @@ final class WALIndex {
         Int(header?.load(fromByteOffset: Self.frameCountOffset, as: UInt32.self) ?? 0)
     }
 
+    /// The number of frames that checkpoints have copied into the database.
+    var copiedFrameCount: Int {
+        Int(header?.load(fromByteOffset: Self.copiedFrameCountOffset, as: UInt32.self) ?? 0)
+    }
+
     /// The salt of the committed frames, in memory order. It cannot change while one is read.
     var salt: (UInt32, UInt32)? {
         header?.load(fromByteOffset: Self.saltOffset, as: (UInt32, UInt32).self)
@@ -63,6 +71,7 @@ final class WALIndex {
     func lock(_ locks: Range<Int32>, flags: Int32, forward: () -> Int32) -> Int32 {
         if mode == .unshared { return SQLITE_OK }
         let isExclusive: Bool = flags == SQLITE_SHM_LOCK | SQLITE_SHM_EXCLUSIVE
+        if isExclusive, !mayTakeWriteLock, locks.contains(Self.writeLock) { return SQLITE_BUSY }
         if isExclusive, !mayLockExclusively(locks) { return SQLITE_BUSY }
         if locks.contains(Self.writeLock), flags & SQLITE_SHM_UNLOCK != 0 {
             log?.buffer.endTransaction()
