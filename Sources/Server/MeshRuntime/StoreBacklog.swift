@@ -73,6 +73,8 @@ struct StoreBacklog {
     private var head: [Work] = []
     private var waiting: FairQueue<LinkID?, Work> = FairQueue()
     private var hasOvertaken: Bool = false
+    /// See `StoreWriter.contendedRows`.
+    var contendedRows: Int = StoreLimits.contendedRows.upperBound
 
     mutating func add(_ work: Work, for link: LinkID?) {
         if head.isEmpty, waiting.isEmpty { head.append(work) } else { waiting.add(work, for: link) }
@@ -94,7 +96,8 @@ struct StoreBacklog {
     /// other links between them, or a fleet's anti-entropy would cost each commit a sync.
     mutating func takeIngests(isContended: Bool) -> [Ingest] {
         fillHead(to: Self.batchSize)
-        let limit: WriteSize = StoreLimits.bulkPerTransaction(isContended: isContended)
+        let limit: WriteSize = StoreLimits.bulkPerTransaction(
+            isContended: isContended, contendedRows: contendedRows)
         var total: WriteSize = .zero
         var ingests: [Ingest] = []
         var passed: [StoreRequest] = []
@@ -135,7 +138,8 @@ struct StoreBacklog {
 
     private mutating func takeOvertaking(isContended: Bool) -> [Ingest] {
         guard head.contains(where: \.isBulk) else { return [] }
-        let limit: WriteSize = StoreLimits.bulkPerTransaction(isContended: isContended)
+        let limit: WriteSize = StoreLimits.bulkPerTransaction(
+            isContended: isContended, contendedRows: contendedRows)
         var total: WriteSize = .zero
         var taken: [Ingest] = []
         var dependencies = Dependencies()

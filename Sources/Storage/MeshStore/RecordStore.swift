@@ -101,14 +101,17 @@ package struct CommittedTransaction: Sendable {
     package let hasChanged: Bool
     /// The corruption that the transaction's reads found.
     package let corruptItems: Set<CorruptItem>
+    /// How long the transaction took before its commit; nil if the store does not measure that.
+    package let workTime: Duration?
 
     package init(
         outcome: TransactionResult, feedEnd: FeedPosition, hasChanged: Bool,
-        corruptItems: Set<CorruptItem>
+        corruptItems: Set<CorruptItem>, workTime: Duration? = nil
     ) {
         self.outcome = outcome
         self.feedEnd = feedEnd
         self.hasChanged = hasChanged
         self.corruptItems = corruptItems
+        self.workTime = workTime
     }
 }

@@ -67,9 +67,14 @@ package enum StoreLimits {
     /// wait for that, so beside small ones it happens in shorter steps.
     package static func dirtyLeaves(isContended: Bool) -> Int { isContended ? 128 : 512 }
 
-    /// A transaction cannot be interrupted, so beside small writes its work should take about as
-    /// long as a sync. Otherwise the pages that it changes should fit into the database's cache.
-    package static func bulkPerTransaction(isContended: Bool) -> WriteSize {
-        isContended ? WriteSize(rows: 512, bytes: 1 << 20) : WriteSize(rows: 8192, bytes: 2 << 20)
+    /// A transaction cannot be interrupted, so beside small writes its work should take this long.
+    static let contendedWorkTime: Duration = .milliseconds(10)
+    /// The bounds of the rows for that time. The lowest is still bulk, so it is measured again.
+    package static let contendedRows: ClosedRange<Int> = 192...512
+
+    /// Without contention, the pages that a transaction changes should fit into the cache.
+    package static func bulkPerTransaction(isContended: Bool, contendedRows: Int) -> WriteSize {
+        isContended
+            ? WriteSize(rows: contendedRows, bytes: 1 << 20) : WriteSize(rows: 8192, bytes: 2 << 20)
     }
 }

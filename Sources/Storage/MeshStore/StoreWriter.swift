@@ -105,6 +105,9 @@ package final class StoreWriter: Sendable {
     /// Whether applications have made small writes lately, so that transactions should be short.
     package var isContended: Bool { queue.isContended }
 
+    /// The rows of bulk that a transaction should take while the writer is contended.
+    package var contendedRows: Int { queue.contendedRows }
+
     /// Counts a small write at a neighbour like a local one, as its client may wait for this disk.
     package func noteNeighbourWrite() { queue.noteSmallWrite() }
 
@@ -179,6 +182,7 @@ package final class StoreWriter: Sendable {
         let outcome = committed.outcome
         let observers = reader.observers
         reader.statistics.addTransaction(outcome.counts)
+        if let time: Duration = committed.workTime { queue.noteWorkTime(time) }
         // A commit can fit into preallocated space on a full disk, so rely on the last disk probe.
         let isOutOfSpace: Bool = reader.statistics.isOutOfSpace.load(ordering: .relaxed)
         reader.statistics.isDiskFull.store(isOutOfSpace, ordering: .relaxed)
@@ -216,6 +220,7 @@ package final class StoreWriter: Sendable {
         // The jobs are answered, so only the observers learn of these errors.
         do {
             try permanentRecordsUpdate.flatMap { _ in purgeUpdate }.get()
+            if queue.postponesDeferredWork() { return }
             try reader.records.runDeferredWork(isContended: isContended)
         } catch {
             let error = StoreError(error)

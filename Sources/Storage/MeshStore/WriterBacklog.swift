@@ -9,8 +9,8 @@ internal import MeshTrust
 ///
 /// Jobs run in order of arrival, except that small writes overtake while bulk is waiting. That is
 /// safe because no overtaken job has been answered, so the write could as well have arrived first.
-/// Maintenance never overtakes, and can therefore serve as a barrier. After `overtakesMax`
-/// transactions, one starts at the front of the queue, so nothing starves.
+/// Maintenance other than a trim never overtakes, and can therefore serve as a barrier. After
+/// `overtakesMax` transactions, one starts at the front of the queue, so nothing starves.
 struct WriterBacklog {
     struct Entry {
         let job: StoreJob
@@ -50,6 +50,10 @@ struct WriterBacklog {
     private var tookSmallWrite: Bool = false
     private var hasNewSmallWrite: Bool = false
     private var lastSmallWrite: UInt64?
+    private var takenBulkRows: Int = 0
+    private var hasPostponedWork: Bool = false
+    /// The rows of bulk that a contended transaction takes, at the pace of the last one measured.
+    private(set) var contendedRows: Int = StoreLimits.contendedRows.upperBound
 
     var count: Int { entries.count }
 
@@ -67,6 +71,23 @@ struct WriterBacklog {
 
     mutating func noteSmallWrite() { hasNewSmallWrite = true }
 
+    /// Call with the time that the work of the last transaction took.
+    mutating func noteWorkTime(_ time: Duration) {
+        guard takenBulkRows > StoreLimits.smallWrite.rows else { return }
+        let share: Double = StoreLimits.contendedWorkTime / max(time, .microseconds(1))
+        let bounds: ClosedRange<Int> = StoreLimits.contendedRows
+        let rows = Int(Double(takenBulkRows) * share)
+        contendedRows = min(max(rows, bounds.lowerBound), bounds.upperBound)
+    }
+
+    /// Whether the work that follows a transaction should let a waiting small write go first. It
+    /// never gives way twice in a row.
+    mutating func postponesDeferredWork() -> Bool {
+        hasPostponedWork =
+            !hasPostponedWork && isContended && entries.contains(where: \.mayOvertake)
+        return hasPostponedWork
+    }
+
     mutating func advance(toWallMilliseconds now: UInt64) {
         if exchange(&hasNewSmallWrite, with: false) { lastSmallWrite = now }
         // If the clock was set back, the difference wraps, which also ends the contention.
@@ -77,9 +98,13 @@ struct WriterBacklog {
 
     mutating func add(_ entry: Entry) {
         if entry.isSmallWrite { noteSmallWrite() }
+        guard entry.job.isTrim else { return entries.append(entry) }
         // Every transaction asks for a trim until one has run.
-        if entry.job.isTrim, entries.contains(where: \.job.isTrim) { return }
-        entries.append(entry)
+        if entries.contains(where: \.job.isTrim) { return }
+        guard isContended else { return entries.append(entry) }
+        // Each batch that ran first would make the trim longer.
+        let barrier: Int? = entries.lastIndex { $0.bulk == nil && !$0.isSmallWrite }
+        entries.insert(entry, at: barrier.map { $0 + 1 } ?? 0)
     }
 
     mutating func takeAll() -> [StoreJob] { exchange(&entries, with: []).map(\.job) }
@@ -87,6 +112,7 @@ struct WriterBacklog {
     mutating func takeTransaction() -> [StoreJob] {
         let taken: [Entry] = takeEntries()
         tookSmallWrite = taken.contains(where: \.isSmallWrite)
+        takenBulkRows = taken.reduce(0) { $0 + ($1.bulk?.rows ?? 0) }
         return taken.map(\.job)
     }
 
@@ -104,7 +130,8 @@ struct WriterBacklog {
     }
 
     private mutating func takeFront() -> [Entry] {
-        let limit: WriteSize = StoreLimits.bulkPerTransaction(isContended: isContended)
+        let limit: WriteSize = StoreLimits.bulkPerTransaction(
+            isContended: isContended, contendedRows: contendedRows)
         var total: WriteSize = .zero
         let front: ArraySlice<Entry> = entries.prefix(StoreLimits.jobsPerTransaction)
             .prefix { entry in

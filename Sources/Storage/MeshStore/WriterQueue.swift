@@ -58,6 +58,12 @@ final class WriterQueue: Sendable {
 
     var isContended: Bool { state.withLock { $0.waiting.isContended } }
 
+    var contendedRows: Int { state.withLock { $0.waiting.contendedRows } }
+
+    func noteWorkTime(_ time: Duration) { state.withLock { $0.waiting.noteWorkTime(time) } }
+
+    func postponesDeferredWork() -> Bool { state.withLock { $0.waiting.postponesDeferredWork() } }
+
     func noteSmallWrite() { state.withLock { $0.waiting.noteSmallWrite() } }
 
     func advance(toWallMilliseconds now: UInt64) {

@@ -24,10 +24,9 @@ public final class Database {
         }
     }
 
-    /// The modes of `sqlite3_wal_checkpoint_v2` that copy the whole log or fail.
+    /// The modes of `sqlite3_wal_checkpoint_v2`. All but `passive` copy the whole log or fail.
     public enum CheckpointMode: Int32, Sendable {
-        case full = 1
-        case restart, truncate
+        case passive, full, restart, truncate
     }
 
     /// The path of a database that has no file.

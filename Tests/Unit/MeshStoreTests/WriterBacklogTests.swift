@@ -97,9 +97,43 @@ import Testing
     @Test mutating func `trims once, beside small writes but not beside a batch`() throws {
         try write(1, 500)
         for _ in 0..<2 { backlog.add(WriterBacklog.Entry(.trim)) }
-        expect([1], [500])
+        expect([1])
+        backlog.add(WriterBacklog.Entry(.trim))
         try write(2)
-        expect([0, 2], [])
+        expect([2], [0], [500])
+        try write(3)
+        backlog.add(WriterBacklog.Entry(.trim))
+        expect([0, 3], [])
+    }
+
+    @Test mutating func `keeps a trim behind a revocation`() throws {
+        try write(1, 500)
+        try write(3, in: Revocation.scope)
+        try write(501)
+        backlog.add(WriterBacklog.Entry(.trim))
+        expect([1], [500, 3], [0], [501])
+    }
+
+    @Test mutating func `merges batches only as far as the last one's pace allows`() throws {
+        try write(1, 200, 201, 150, 151, 152, 153, 154, 155)
+        expect([1], [200, 201])
+        backlog.noteWorkTime(.milliseconds(12))
+        expect([150, 151])
+        backlog.noteWorkTime(.seconds(1))
+        expect([152])
+        backlog.noteWorkTime(.zero)
+        try write(2)
+        expect([2])
+        backlog.noteWorkTime(.seconds(1))
+        expect([153, 154, 155])
+    }
+
+    @Test mutating func `lets a small write pass deferred work, but not twice in a row`() throws {
+        try write(500)
+        let besideBulk: Bool = backlog.postponesDeferredWork()
+        try write(1)
+        let besideSmallWrite: [Bool] = (0..<3).map { _ in backlog.postponesDeferredWork() }
+        #expect(!besideBulk && besideSmallWrite == [true, false, true])
     }
 
     @Test mutating func `runs a barrier after every earlier write`() throws {

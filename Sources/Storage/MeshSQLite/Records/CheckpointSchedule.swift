@@ -19,7 +19,7 @@ struct CheckpointSchedule {
     private static let idleRoundsToTruncate: Int = 900
     /// A log with at least this many frames is checkpointed in the first idle round.
     private static let manyFrames: Int = 1000
-    /// SQLite's own checkpoints keep the log shorter, unless a transaction or a read is very long.
+    /// `WALCopier` keeps the log shorter, unless writes outpace it or a read is very long.
     private static let logBytesMax: Int = 20 << 20
 
     private var idleRounds: Int = 0

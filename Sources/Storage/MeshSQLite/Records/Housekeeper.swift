@@ -50,12 +50,9 @@ final class Housekeeper: Sendable {
     }
 
     private func checkpoint(isIdle: Bool, isScarce: Bool, hasVacuumed: Bool) throws {
-        let frameCount: Int = try records.withWriter { db, _ in
-            ChecksumVFS.databaseFile(of: db.handle)?.walIndex.frameCount ?? 0
-        }
         let round = CheckpointSchedule.Round(
             isIdle: isIdle, isSpaceScarce: isScarce, hasVacuumed: hasVacuumed,
-            frameCount: frameCount, logByteCount: files.walSize)
+            frameCount: try records.walFrameCount(), logByteCount: files.walSize)
         if let due = schedule.withLock({ $0.next(after: round) }) {
             records.checkpointIfPossible(due)
         }

@@ -39,6 +39,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         var reserve: SpaceReserve?
         /// The number of the current lease. No other process can take it.
         var lease: UInt64?
+        /// Without a copier, SQLite checkpoints by itself after a commit.
+        var copier: WALCopier?
     }
 
     /// - Parameter hasThread: Whether transactions run on their own thread. The simulator runs them
@@ -75,7 +77,13 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     func attach(_ observer: CorruptionGuard, reserve: SpaceReserve) throws {
         writer.withLock { $0.reserve = reserve }
         try corruptionGuard.storeIfNil(observer).attach()
-        if queue != nil { try detectingCorruption { try pool.openReaders() } }
+        guard queue != nil else { return }
+        try detectingCorruption { try pool.openReaders() }
+        if pool.isReadOnly { return }
+        let copier: WALCopier = try withWriter {
+            try WALCopier(path: reserve.files.database, writer: $0, monitor: $1)
+        }
+        writer.withLock { $0.copier = copier }
     }
 
     // MARK: The lease
@@ -186,6 +194,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     private func run(
         _ transaction: RecordTransaction, _ changes: SQLiteChanges, db: Database
     ) throws -> CommittedTransaction {
+        let start: ContinuousClock.Instant? = queue == nil ? nil : .now
         var transaction = transaction
         var reads = transaction.begin()
         var corruptItems: Set<CorruptItem> = []
@@ -219,7 +228,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
                 if hasChanged || !stepChanges.isEmpty { try changes.save(db) }
                 return CommittedTransaction(
                     outcome: result, feedEnd: FeedPosition(column: changes.counters.feedEnd),
-                    hasChanged: hasChanged, corruptItems: corruptItems)
+                    hasChanged: hasChanged, corruptItems: corruptItems,
+                    workTime: start?.duration(to: .now))
             }
         }
     }
@@ -300,7 +310,8 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     }
 
     func checkpoint(_ kind: WALCheckpoint, timeoutMilliseconds: Int32 = 0) throws {
-        try writer.withLock { _ in
+        try writer.withLock { writer in
+            writer.copier?.wait()
             defer { corruptionGuard.load()?.createWALMarker() }
             if kind == .truncate { try corruptionGuard.load()?.removeWALMarker() }
             try detectingCorruption {
@@ -321,11 +332,16 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         try? checkpoint(kind)
     }
 
-    /// Lends the writing connection, outside any transaction, while all other writes wait.
+    /// Lends the writing connection, outside any transaction, while nothing else changes the files.
     func withWriter<T: Sendable>(_ body: (Database, PageMonitor) throws -> T) throws -> T {
-        try writer.withLock { _ in
-            try detectingCorruption { try pool.withWriter { try body($0, monitor) } }
+        try writer.withLock { writer in
+            writer.copier?.wait()
+            return try detectingCorruption { try pool.withWriter { try body($0, monitor) } }
         }
+    }
+
+    func walFrameCount() throws -> Int {
+        try pool.withWriter { ChecksumVFS.databaseFile(of: $0.handle)?.walIndex.frameCount ?? 0 }
     }
 
     /// Lends a reading connection without opening a snapshot.
@@ -338,8 +354,10 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
     /// - Returns: nil if a long read keeps the checkpoint from completing.
     func afterFullCheckpoint<T>(_ body: () throws -> T) throws -> T? {
         // Empty the WAL if possible, as even a checkpointed frame causes a rebuild if corrupt.
-        checkpointIfPossible()
-        return try writer.withLock { _ in
+        // A WAL that is in use keeps its blocks, or the next commits would have to allocate them.
+        checkpointIfPossible(try walFrameCount() > 1 ? .recycle : .truncate)
+        return try writer.withLock { writer in
+            writer.copier?.wait()
             do {
                 try detectingCorruption {
                     try pool.withWriter {
@@ -361,6 +379,7 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         // Remove the marker that says that the WAL is not empty. If that fails, the
         // next start does a needless but harmless rebuild.
         try? corruptionGuard.load()?.removeWALMarker()
+        writer.withLock { $0.copier.take() }?.close()
         pool.close()
         corruptionGuard.load()?.detach()
         // Reserve the space that the WAL has freed for the next start.
@@ -404,9 +423,15 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         }
     }
 
-    /// Refreshes the digests early if so many leaves are dirty that anti-entropy would stall.
+    /// Refreshes the digests early if so many leaves are dirty that anti-entropy would stall, and
+    /// keeps the WAL short.
     package func runDeferredWork(isContended: Bool) throws {
         let dirty = writer.withLock { $0.changes?.dirtyLeaves.count ?? 0 }
         if dirty > StoreLimits.dirtyLeaves(isContended: isContended) { try readDigests { _ in } }
+        let isCheckpointDue: Bool = try writer.withLock { writer in
+            guard let copier: WALCopier = writer.copier else { return false }
+            return try pool.withWriter { copier.advance(after: $0) }
+        }
+        if isCheckpointDue { checkpointIfPossible(.copy) }
     }
 }
