@@ -5,7 +5,7 @@ package import MeshDiscovery
 package import MeshEngine
 package import MeshReplication
 
-/// The clock and the threads of a host. Its methods may be called from any thread, and never block.
+/// The clock and the threads of a host. Its methods may be called from any thread, and do no I/O.
 package protocol RuntimeScheduler: Sendable {
     typealias Cancellation = @Sendable () -> Void
 
@@ -30,10 +30,24 @@ package protocol RuntimeScheduler: Sendable {
     ///   runs on a serial queue. Otherwise it only submits a job, and may run on the calling
     ///   thread.
     func runStoreWork(mayBlock: Bool, _ work: @escaping @Sendable () -> Void)
+
+    /// Computes a pure function of each item, and returns the values in order. Many items may be
+    /// divided among the cores, while the calling thread takes part.
+    ///
+    /// - Parameter sparingCore: whether to leave one core to the applications' requests.
+    func map<Item: Sendable, Value: Sendable>(
+        _ items: [Item], sparingCore: Bool, _ transform: @Sendable (Item) -> Value
+    ) -> [Value]
 }
 
 extension RuntimeScheduler {
     package func batchingPosts(_ body: () -> Void) { body() }
+
+    package func map<Item: Sendable, Value: Sendable>(
+        _ items: [Item], sparingCore: Bool, _ transform: @Sendable (Item) -> Value
+    ) -> [Value] {
+        items.map(transform)
+    }
 }
 
 /// The network and the files of a host. Only the engine's thread calls these, and none may block.

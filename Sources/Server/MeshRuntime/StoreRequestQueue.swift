@@ -10,7 +10,7 @@ internal import Synchronization
 /// Runs the engine's work for the store, so that the disk never holds up the links.
 ///
 /// `StoreBacklog` decides the order. Commits that wait together share a transaction, and are
-/// verified while the previous transaction is being written.
+/// verified in parallel while the previous transaction is being written.
 ///
 /// Normally each link's flow control bounds the queue. While a stalled disk keeps the store
 /// suspended, new links could add work without end, so fixed limits apply.
@@ -25,6 +25,8 @@ final class StoreRequestQueue: Sendable {
         /// Predicts where each log will end, so that duplicate commits are not verified.
         var verification = VerificationPlan()
         var isBusy: Bool = false
+        /// Whether the writer has a transaction of this queue.
+        var isWriting: Bool = false
         var isStopped: Bool = false
 
         /// - Returns: nil if nothing is left, which makes the queue idle.
@@ -60,12 +62,16 @@ final class StoreRequestQueue: Sendable {
         }
         let work: Work = .ingest(Ingest(incoming, from: link))
         let wasIdle: Bool = enqueue(work, for: link, limit: .max)
-        guard wasIdle else { return }
-        // The queue was empty, so this only verifies and submits this one message.
         let isLarge: Bool =
             incoming.message.commits.count > Self.inlineMax.commits
             || incoming.byteCount > Self.inlineMax.bytes
-        scheduler.runStoreWork(mayBlock: isLarge) { self.run() }
+        if wasIdle {
+            // The queue was empty, so this only verifies and submits this one message.
+            scheduler.runStoreWork(mayBlock: isLarge) { self.run() }
+        } else if isLarge {
+            // A transaction can hold most of a link's credit, so the next one arrives during it.
+            scheduler.runStoreWork(mayBlock: true) { self.verifyAndPutBack(self.takeFollowing()) }
+        }
     }
 
     func add(_ request: StoreRequest) {
@@ -106,16 +112,10 @@ final class StoreRequestQueue: Sendable {
                 if let response { scheduler.post(response) }
             case .ingest(let ingests):
                 let current: [Ingest] = verified(ingests)
-                // Verify `following` while `current` is being written. `count` still includes
-                // `following`, so the queue stays busy. The next `run` is on the same serial
-                // dispatch queue, so that call cannot start before `following` is put back.
-                let following: [Ingest] = state.withLock {
-                    $0.backlog.takeIngests(isContended: isContended)
-                }
+                state.withLock { $0.isWriting = true }
+                let following: [Ingest] = takeFollowing()
                 submit(current)
-                if following.isEmpty { return }
-                let ready: [Ingest] = verified(following)
-                return state.withLock { if !$0.isStopped { $0.backlog.putBack(ready) } }
+                return verifyAndPutBack(following)
             }
         }
     }
@@ -130,18 +130,39 @@ final class StoreRequestQueue: Sendable {
         store.attempt("refresh the digests") { try store.prepareDigests(ofSites: prepared) }
     }
 
-    private func verified(_ ingests: [Ingest]) -> [Ingest] {
-        ingests.map { ingest in
-            if ingest.isVerified { return ingest }
-            let predictedEnd: UInt64 = state.withLock {
-                $0.verification.start(of: ingest.incoming.message)
-            }
-            var ingest: Ingest = ingest
-            ingest.incoming.received.verifyAhead(
-                after: predictedEnd, in: store.identity.root.meshID)
-            ingest.isVerified = true
-            return ingest
+    /// Removes the commits of the next transaction, if one is being written.
+    ///
+    /// `count` still includes them, so the queue stays busy. The next `run` is on the same serial
+    /// dispatch queue, so that call cannot start before they are put back.
+    private func takeFollowing() -> [Ingest] {
+        let isContended: Bool = writer.isContended
+        return state.withLock {
+            $0.isWriting ? $0.backlog.takeIngests(isContended: isContended) : []
         }
+    }
+
+    private func verifyAndPutBack(_ following: [Ingest]) {
+        if following.isEmpty { return }
+        let ready: [Ingest] = verified(following)
+        state.withLock { if !$0.isStopped { $0.backlog.putBack(ready) } }
+    }
+
+    private func verified(_ ingests: [Ingest]) -> [Ingest] {
+        let pending: [Int] = ingests.indices.filter { !ingests[$0].isVerified }
+        if pending.isEmpty { return ingests }
+        let batch: [(received: ReceivedCommits, after: UInt64)] = pending.map { index in
+            let received: ReceivedCommits = ingests[index].incoming.received
+            return (received, state.withLock { $0.verification.start(of: received.message) })
+        }
+        let results: [ReceivedCommits] = ReceivedCommits.verifyingAhead(
+            batch, in: store.identity.root.meshID
+        ) { scheduler.map($0, sparingCore: writer.isContended, $1) }
+        var ready: [Ingest] = ingests
+        for (index, received) in zip(pending, results) {
+            ready[index].incoming.received = received
+            ready[index].isVerified = true
+        }
+        return ready
     }
 
     /// Whether a message looks like a small write that an application has just made at this site.
@@ -162,6 +183,7 @@ final class StoreRequestQueue: Sendable {
                 scheduler.post(.ingested(ingest.link, ingest.incoming, outcome))
             }
             let isBusy: Bool = state.withLock { state in
+                state.isWriting = false
                 state.isBusy = !state.isStopped && state.count > 0
                 return state.isBusy
             }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Dispatch
 import MeshCore
 import MeshCrypto
 import MeshReplication
@@ -44,13 +45,20 @@ import Testing
         return commits
     }
 
+    private func send(_ run: [Commit], to queue: StoreRequestQueue) {
+        let ticket = IngestRequest(received: ReceivedCommits(peer.run(run)), byteCount: 1)
+        queue.ingest(ticket, from: LinkID(1))
+    }
+
     /// Queues one message for each list of commits, and runs the queue until it is empty.
     private func ingest(_ runs: [[Commit]]) -> [Result] {
         let queue = StoreRequestQueue(writer: store.writer, scheduler: scheduler)
-        for run in runs {
-            let ticket = IngestRequest(received: ReceivedCommits(peer.run(run)), byteCount: 1)
-            queue.ingest(ticket, from: LinkID(1))
-        }
+        for run in runs { send(run, to: queue) }
+        return finish()
+    }
+
+    private func finish() -> [Result] {
+        store.writer.waitUntilIdle()
         while let work = scheduler.work.withLock({ $0.popLast() }) {
             work()
             store.writer.waitUntilIdle()
@@ -85,6 +93,38 @@ import Testing
         #expect(try store.reader.liveCount(in: orders) == 0)
     }
 
+    @Test func `checks the messages of a transaction together, and blames the forged one`() throws {
+        let commits: [Commit] = try chain(of: 9, forging: 8)
+        let results: [Result] = ingest([0..<2, 1..<6, 6..<9].map { Array(commits[$0]) })
+        #expect(scheduler.maps.withLock { $0.map(\.count) } == [9])
+        #expect(results.map { $0.outcome.stored } == [2, 4, 0])
+        #expect(results.map { $0.outcome.refusal } == [nil, nil, .badSignature])
+    }
+
+    @Test func `covers a large message that arrives during a write before that write ends`() throws
+    {
+        let commits: [Commit] = try chain(of: 4)
+        let queue = StoreRequestQueue(writer: store.writer, scheduler: scheduler)
+        let disk = DispatchSemaphore(value: 0)
+        store.writer.ingest([ReceivedCommits]()) { _ in disk.wait() }
+        for run in [commits[..<1], commits[1...]] {
+            send(Array(run), to: queue)
+            while let work = scheduler.work.withLock({ $0.popLast() }) { work() }
+        }
+        #expect(scheduler.maps.withLock { $0.map(\.count) } == [1, 3])
+        disk.signal()
+        #expect(finish().map { $0.outcome.frontier } == [1, 4])
+        #expect(scheduler.maps.withLock { $0.count } == 2)
+    }
+
+    @Test func `spares a core once applications write`() throws {
+        let commits: [Commit] = try chain(of: 2)
+        _ = ingest([[commits[0]]])
+        store.writer.noteNeighbourWrite()
+        _ = ingest([[commits[1]]])
+        #expect(scheduler.maps.withLock { $0.map(\.sparesCore) } == [false, true])
+    }
+
     @Test func `leaves a commit that it mistook for a duplicate for the writer to verify`() throws {
         let forged: [Commit] = try chain(of: 1, forging: 1)
         let results: [Result] = ingest([forged, forged, try chain(of: 1)])
@@ -98,6 +138,7 @@ import Testing
 private final class ManualScheduler: RuntimeScheduler {
     let inputs = Mutex<[Input]>([])
     let work = Mutex<[@Sendable () -> Void]>([])
+    let maps = Mutex<[(count: Int, sparesCore: Bool)]>([])
     let now = Instant(nanoseconds: 0)
 
     func post(_ input: Input) -> Bool {
@@ -114,5 +155,12 @@ private final class ManualScheduler: RuntimeScheduler {
 
     func runStoreWork(mayBlock: Bool, _ next: @escaping @Sendable () -> Void) {
         work.withLock { $0.insert(next, at: 0) }
+    }
+
+    func map<Item: Sendable, Value: Sendable>(
+        _ items: [Item], sparingCore: Bool, _ transform: @Sendable (Item) -> Value
+    ) -> [Value] {
+        maps.withLock { $0.append((items.count, sparingCore)) }
+        return items.map(transform)
     }
 }

@@ -14,9 +14,12 @@ package struct ReceivedCommits: Sendable {
         case otherSite
     }
 
+    /// Applies a check to each commit, on any threads, and returns the results in the same order.
+    package typealias Map = ([Commit], @Sendable (Commit) -> VerifiedCommit?) -> [VerifiedCommit?]
+
     package let message: CommitsMessage
     package let sender: Sender
-    /// The results of `verifyAhead` in the mesh `verifiedIn`, by index. Nil marks a forgery.
+    /// The results of `verifyingAhead` in the mesh `verifiedIn`, by index. Nil marks a forgery.
     private var results: [Int: VerifiedCommit?] = [:]
     private var verifiedIn: MeshID?
 
@@ -26,17 +29,22 @@ package struct ReceivedCommits: Sendable {
 
     package var verifiedCount: Int { results.count }
 
-    /// Verifies the commits that end after a sequence number, up to the first forgery, and
-    /// remembers the results for `verified(at:in:)`.
-    package mutating func verifyAhead(after sequence: UInt64, in mesh: MeshID) {
-        if verifiedIn != mesh { (results, verifiedIn) = ([:], mesh) }
-        let commits: [Commit] = message.commits
-        guard let start = commits.firstIndex(where: { $0.header.last > sequence }) else { return }
-        results.reserveCapacity(commits.count - start)
-        for index in start..<commits.count {
-            let result: VerifiedCommit? = verified(at: index, in: mesh)
-            results.updateValue(result, forKey: index)
-            if result == nil { return }
+    /// Verifies each message's commits that end after its sequence number, and returns the messages
+    /// with the results for `verified(at:in:)`. One call of `map` covers all messages.
+    package static func verifyingAhead(
+        _ batch: [(received: ReceivedCommits, after: UInt64)], in mesh: MeshID, using map: Map
+    ) -> [ReceivedCommits] {
+        let wanted: [ArraySlice<Commit>] = batch.map { received, after in
+            received.message.commits.drop { $0.header.last <= after }
+        }
+        var results: ArraySlice<VerifiedCommit?> = ArraySlice(
+            map(wanted.flatMap { $0 }, { VerifiedCommit($0, in: mesh) }))
+        return zip(batch, wanted).map { entry, commits in
+            var received: ReceivedCommits = entry.received
+            received.results = Dictionary(uniqueKeysWithValues: zip(commits.indices, results))
+            received.verifiedIn = mesh
+            results = results.dropFirst(commits.count)
+            return received
         }
     }
 

@@ -18,6 +18,7 @@ struct LoopScheduler: RuntimeScheduler, JobScheduler {
     private let links: LinkTable
     private let loop: any EventLoop
     private let storeQueue = DispatchQueue(label: "mesh.lane")
+    private let parallel: ParallelMap = ParallelMap()
 
     init(clock: any NodeClock, engine: EngineHandle, links: LinkTable, loop: any EventLoop) {
         (self.clock, self.engine, self.links, self.loop) = (clock, engine, links, loop)
@@ -56,6 +57,12 @@ struct LoopScheduler: RuntimeScheduler, JobScheduler {
 
     func runStoreWork(mayBlock: Bool, _ work: @escaping @Sendable () -> Void) {
         if mayBlock { storeQueue.async(execute: work) } else { work() }
+    }
+
+    func map<Item: Sendable, Value: Sendable>(
+        _ items: [Item], sparingCore: Bool, _ transform: @Sendable (Item) -> Value
+    ) -> [Value] {
+        parallel.map(items, sparingCore: sparingCore, transform)
     }
 
     /// Unlike `SystemClock.sleep`, this works under libfaketime, which tests use.

@@ -112,12 +112,14 @@ package struct BundleImporter {
         guard store.fleetConfig.state.withPastGroups(sender).allows(.read, message.scope) else {
             return note("the bundle's writer may not hold them", in: message.scope)
         }
-        var received = ReceivedCommits(message, from: .otherSite)
         let head: LogHead = try store.read { try $0.head(of: message.log) }
-        received.verifyAhead(after: head.frontier, in: store.identity.root.meshID)
+        let received: [ReceivedCommits] = ReceivedCommits.verifyingAhead(
+            [(ReceivedCommits(message, from: .otherSite), head.frontier)],
+            in: store.identity.root.meshID
+        ) { scheduler.map($0, sparingCore: writer.isContended, $1) }
         let result = Mutex<Result<[IngestOutcome], StoreError>>(.failure(.closed))
         let done = DispatchSemaphore(value: 0)
-        writer.ingest(Self.repairs(in: message, of: head) + [received]) { outcomes in
+        writer.ingest(Self.repairs(in: message, of: head) + received) { outcomes in
             result.withLock { $0 = outcomes }
             done.signal()
         }
