@@ -31,9 +31,13 @@ TEN_YEARS = 'nice -n 19 "$BENCH_BIN/meshsim" --years 10'
 # These measure time, and run one after another.
 TIMED = {
     "goals": "tools/bench speed shop goals more bulk",
+    "catalogue": "tools/bench speed catalogue --rounds 3 --no-counts",
+    "recovery": "tools/bench speed recovery",
+    "tills-large": "env BENCH_RECORDS=2000000 tools/bench speed tills",
     "growth": "tools/bench speed growth --seconds 4",
     "growth-restarts": "tools/bench speed restarts --seconds 4",
     **{name: f"tools/bench {name}" for name in PLAIN},
+    "bundle": "tools/bench bundle",
     "crowd": "tools/bench crowd",
     "snapshot": "tools/bench snapshot",
     "import": "tools/bench import csv xlsx",

@@ -8,7 +8,7 @@ import subprocess
 import sys
 import time
 import urllib.request
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 
@@ -100,6 +100,17 @@ def wait_for(url: str, process: Process, log: Path) -> None:
         except OSError:
             time.sleep(0.05)
     sys.exit(f"nothing answers at {url}")
+
+
+def poll(probe: Callable[[], object], what: str, interval: float = 0.02) -> None:
+    """Like the harness's `eventually`, but at a fixed interval, because benchmarks time the wait."""
+    deadline = time.monotonic() + 600
+    while time.monotonic() < deadline:
+        with suppress(ConnectionError, TimeoutError):
+            if probe():
+                return
+        time.sleep(interval)
+    raise RuntimeError(f"waited ten minutes for {what}")
 
 
 def product_rows(folder: Path, count: int, lowest_price: int = 0, lowest_stock: int = 0) -> Path:

@@ -24,13 +24,14 @@ import resource
 import signal
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from subprocess import PIPE, Popen
 from threading import Timer
 
+from benchbed import median, poll
 from harness import TOP, Mesh, Sandbox, Server, eventually
 from harness.pgcluster import Centre, Database, url_of
 
@@ -86,20 +87,13 @@ def start(mesh: Mesh, store: str, *flags: object, standbys: int = 0) -> Iterator
         database.stop()
 
 
-def poll(is_done: Callable[[], bool], interval: float) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not is_done():
-        assert time.monotonic() < deadline, "no result after ten minutes"
-        time.sleep(interval)
-
-
 def bulk(mesh: Mesh, source: Server, store: str, records: int) -> Figures:
     with start(mesh, store, "--mesh-seeds", source.address) as subject:
         # Replication starts with the server, so some records may have arrived already.
         count = records - subject.metric(INGESTED)
         assert count > 0, "--bulk is too small to measure"
         began, cpu = time.monotonic(), subject.cpu_seconds()
-        poll(lambda: subject.metric(INGESTED) > records, 0.1)
+        poll(lambda: subject.metric(INGESTED) > records, "the records", interval=0.1)
         return {
             "records_per_s": round(count / (time.monotonic() - began)),
             "cpu_us_per_record": round(1e6 * (subject.cpu_seconds() - cpu) / count, 1),
@@ -202,8 +196,8 @@ def deliver(subject: Subject, crowd: Crowd, command: str, orders: int) -> Figure
     }
 
 
-def fleet(store: str, sites: int, options: argparse.Namespace) -> Iterator[tuple[str, Figures]]:
-    with Sandbox(PROGRAMS) as sandbox, start(mesh := Mesh(sandbox), store, "--http-rate=0", standbys=1) as subject:
+def fleet(programs: Path, store: str, sites: int, options: argparse.Namespace) -> Iterator[tuple[str, Figures]]:
+    with Sandbox(programs) as sandbox, start(mesh := Mesh(sandbox), store, "--http-rate=0", standbys=1) as subject:
         mesh.namespace(subject.server, "orders", "log", audience="site")
         with join_crowd(mesh, subject.server, sites) as crowd:
             # The first orders create the logs.
@@ -220,6 +214,19 @@ def fleet(store: str, sites: int, options: argparse.Namespace) -> Iterator[tuple
                 yield "takeover", {"seconds": takeover_seconds(subject.centre)}
 
 
+def compare(store: str, sites: int, options: argparse.Namespace) -> dict[str, Figures]:
+    """Returns the medians of the rounds, in which the builds alternate. Both get the same crowd program."""
+    builds = [("", PROGRAMS), *([("_other", options.other)] if options.other else [])]
+    rounds: dict[str, list[Figures]] = {}
+    for number in range(options.rounds):
+        for suffix, programs in reversed(builds) if number % 2 else builds:
+            for phase, figures in fleet(programs, store, sites, options):
+                name = f"{store}_{sites}_{phase}{suffix}"
+                print(name, figures, file=sys.stderr, flush=True)
+                rounds.setdefault(name, []).append(figures)
+    return {name: {key: median(row[key] for row in rows) for key in rows[0]} for name, rows in rounds.items()}
+
+
 def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="tools/bench centre", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -232,6 +239,9 @@ def parse() -> argparse.Namespace:
     add("--backlog", type=int, default=30_000, help="the offline orders of all sites together (%(default)s)")
     add("--idle", type=int, default=0, help="seconds to measure, such as 60")
     add("--bulk", type=int, default=0, help="records, such as 200000")
+    add("--rounds", type=int, default=1, help="with a new centre each (%(default)s)")
+    other = os.environ.get("BENCH_OTHER")
+    add("--other", type=Path, default=other, metavar="FOLDER", help="meshd and meshctl of a second build")
     return parser.parse_args()
 
 
@@ -244,9 +254,7 @@ def main() -> None:
         results["bulk"] = bulk_figures(options.stores, options.bulk)
     for sites in options.sites:
         for store in options.stores:
-            for phase, figures in fleet(store, sites, options):
-                print(store, sites, phase, figures, file=sys.stderr, flush=True)
-                results[f"{store}_{sites}_{phase}"] = figures
+            results |= compare(store, sites, options)
     print(json.dumps(results))
 
 

@@ -11,7 +11,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from harness import Sandbox, eventually, free_port
+from harness import Sandbox, eventually, free_port, request
 from harness.brokers import NATS_SERVER, nats_accepts
 from harness.brokers.nats import Client
 from harness.brokers.servers import Daemon
@@ -55,20 +55,31 @@ class JetStream:
 
     def __init__(self, sandbox: Sandbox, replicas: int = 1, wrapper: Sequence[str] = ()) -> None:
         routes = {free_port(): f"127.0.0.1:{free_port()}" for _ in range(replicas)}
-        self.processes = []
+        self.sandbox = sandbox
+        self.wrapper = wrapper
+        self.monitor_ports = {port: free_port() for port in routes}
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
         for port, route in routes.items():
             folder = sandbox.path / f"nats-{port}"
             text = f'server_name: "{port}"\nlisten: "127.0.0.1:{port}"\n'
+            text += f'http: "127.0.0.1:{self.monitor_ports[port]}"\n'
             text += f'jetstream {{ store_dir: "{folder}"\n{FSYNC} }}\n'
             if replicas > 1:
                 urls = json.dumps([f"nats://{other}" for other in routes.values()])
                 text += f'cluster {{ name: site, listen: "{route}", routes: {urls} }}\n'
-            config = folder.with_suffix(".conf")
-            config.write_text(text)
-            command = [*wrapper, str(nats_program()), "-c", str(config)]
-            self.processes.append(sandbox.spawn(*command, log=folder.with_suffix(".log")))
+            folder.with_suffix(".conf").write_text(text)
+            self.start(port)
         stream = create_stream(port, "REC", subjects=["rec.>"], num_replicas=replicas)
         self.port = int(stream["cluster"]["leader"]) if replicas > 1 else port
+
+    def start(self, port: int) -> None:
+        config = self.sandbox.path / f"nats-{port}.conf"
+        command = [*self.wrapper, str(nats_program()), "-c", str(config)]
+        self.processes[port] = self.sandbox.spawn(*command, log=config.with_suffix(".log"))
+
+    def count(self, port: int) -> int:
+        """The messages in this server's own copy. The stream's API would answer for the leader."""
+        return int(request(self.monitor_ports[port], "GET", "/jsz").json().get("messages", 0))
 
 
 def event_loops(pid: int) -> int:

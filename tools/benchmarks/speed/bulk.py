@@ -6,23 +6,28 @@ import os
 import signal
 import time
 from abc import abstractmethod
+from pathlib import Path
 
-from benchbed import Bed, product_rows
-from harness import Server, eventually
-from load import Result, get, write
+from benchbed import Bed, poll, product_rows
+from harness import Server
+from load import ORDER, Result, get
 
 from .meters import AllocationCounter
 from .subjects import Site, Subject
 
 ROWS = int(os.environ.get("BENCH_ROWS", "100000"))
-ORDERS: int = int(os.environ.get("BENCH_ORDERS", "10000"))
+ORDERS: int = int(os.environ.get("BENCH_ORDERS", "30000"))
+CATALOGUE: int = int(os.environ.get("BENCH_CATALOGUE", "20000"))
 SIGNED_BYTES: int = 225
 """A commit's header with its label, mesh and length."""
-LAST_ORDER = "/v1/records/orders/last"
+
+
+def count_records(server: Server, namespace: str) -> int:
+    return sum(digest["records"] for digest in server.http("GET", f"/v1/digest/{namespace}@all").json()["digests"])
 
 
 def require_records(server: Server, namespace: str, expected: int) -> None:
-    count = sum(digest["records"] for digest in server.http("GET", f"/v1/digest/{namespace}@all").json()["digests"])
+    count = count_records(server, namespace)
     if count != expected:
         raise RuntimeError(f"{namespace} has {count} of {expected} records")
 
@@ -55,6 +60,44 @@ class Import(Job):
 
     def verify(self) -> None:
         require_records(self.site.first, f"rows{self.round}", ROWS)
+
+    def count_allocations(self) -> AllocationCounter:
+        return self.site.count_allocations()
+
+
+def catalogue_rows(folder: Path) -> Path:
+    """A CSV file with 20 columns, of which `sku` is the key."""
+    rows = [["sku", *(f"attribute{column}" for column in range(19))]]
+    rows += [[f"{n:08}", *(f"value {n * (column + 1) % 9973}" for column in range(19))] for n in range(CATALOGUE)]
+    path = folder / "catalogue.csv"
+    path.write_text("".join(",".join(row) + "\n" for row in rows))
+    return path
+
+
+class CatalogueImport(Job):
+    """Measures only the server."""
+
+    def __init__(self, bed: Bed, merge: str) -> None:
+        self.site = Site(bed, get("/healthz"))
+        self.rows = catalogue_rows(bed.folder)
+        self.merge = merge
+        self.round = 0
+
+    def pids(self) -> list[int]:
+        return self.site.pids()
+
+    def prepare(self) -> None:
+        self.round += 1
+        self.site.bed.mesh.namespace(self.site.first, f"products{self.round}", self.merge, writers="central")
+
+    def run(self, seconds: float) -> Result:
+        start = time.monotonic()
+        self.site.first.ctl("import", f"products{self.round}", self.rows, "--key=sku")
+        return Result(CATALOGUE, time.monotonic() - start)
+
+    def verify(self) -> None:
+        if self.site.first.ctl("export", f"products{self.round}").stdout.count("attribute18") != CATALOGUE:
+            raise RuntimeError("the catalogue is incomplete")
 
     def count_allocations(self) -> AllocationCounter:
         return self.site.count_allocations()
@@ -170,11 +213,14 @@ class Newest(Scan):
 class Fill(Job):
     """Measures a new server. Its source is paused while it starts, so that the start is left out."""
 
-    def __init__(self, bed: Bed) -> None:
-        site = Site(bed, write("PUT", "/v1/records/orders/o{sequence}"))
-        site.load.run(site.first.http_port, requests=ORDERS - 1)
-        site.send("PUT", LAST_ORDER, "x" * 298)
-        self.bed, self.source = bed, site.first
+    def __init__(self, site: Site, namespace: str, operations: int) -> None:
+        self.bed = site.bed
+        self.source = site.first
+        self.namespace = namespace
+        self.operations = operations
+        self.last = f"/v1/records/{namespace}/last"
+        site.send("PUT", self.last, {"last": True})
+        self.records = count_records(self.source, namespace)
         self.filled: list[Server] = []
 
     def pids(self) -> list[int]:
@@ -190,16 +236,31 @@ class Fill(Job):
     def run(self, seconds: float) -> Result:
         start = time.monotonic()
         self.source.process.send_signal(signal.SIGCONT)
-        eventually(lambda: self.filled[-1].http("GET", LAST_ORDER).status == 200, "the last order", seconds=600)
-        return Result(ORDERS, time.monotonic() - start)
+        poll(lambda: self.filled[-1].http("GET", self.last).status == 200, "the last record")
+        return Result(self.operations, time.monotonic() - start)
 
     def verify(self) -> None:
-        require_records(self.filled[-1], "orders", ORDERS)
+        require_records(self.filled[-1], self.namespace, self.records)
 
     def count_allocations(self) -> AllocationCounter:
         counter = AllocationCounter()
         self.bed.env |= counter.environment
         return counter
+
+
+def order_fill(bed: Bed) -> Fill:
+    """Each order is a commit of its own, with its own signature."""
+    site = Site(bed, ORDER)
+    site.load.run(site.first.http_port, requests=ORDERS)
+    return Fill(site, "orders", ORDERS)
+
+
+def catalogue_fill(bed: Bed, merge: str) -> Fill:
+    source = CatalogueImport(bed, merge)
+    source.prepare()
+    source.run(0)
+    source.verify()
+    return Fill(source.site, "products1", CATALOGUE)
 
 
 class SignatureChecks(Job):

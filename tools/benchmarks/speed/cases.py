@@ -2,6 +2,7 @@
 """The cases of `tools/bench speed`, in groups."""
 
 import os
+import signal
 import subprocess
 import tempfile
 import time
@@ -13,8 +14,8 @@ from benchbed import Bed
 from harness import TOP, eventually
 from load import INCREMENT, KEYS, OVERWRITE, PUBLISH, PUT, TILL, VALUE, Load, get, publish
 
-from . import growth
-from .bulk import ROWS, Export, Feed, Fill, Import, Newest, Scan, SignatureChecks, SQLiteImport
+from . import bulk, growth, recovery
+from .bulk import ROWS, Export, Feed, Import, Newest, Scan, SignatureChecks, SQLiteImport
 from .reprice import repricing
 from .rounds import Comparison, Factory, Plan, Report
 from .spaced import spaced_orders
@@ -86,6 +87,11 @@ def grown(start: Callable[[Bed, int], Subject], small: int, large: int) -> Compa
     return Comparison(lambda bed: start(bed, large), {}, small=lambda bed: start(bed, small))
 
 
+def fields_beside_register(start: Callable[[Bed, str], Subject]) -> Comparison:
+    """The `register` is the small side."""
+    return Comparison(lambda bed: start(bed, "fields"), {}, small=lambda bed: start(bed, "register"))
+
+
 def installed_size(plan: Plan) -> Report:
     """Packages only the main build, because tools/package may not suit another."""
     programs = plan.builds["holdfast"]
@@ -115,7 +121,7 @@ GROUPS: dict[str, dict[str, Callable[[Plan], Report]]] = {
         "file": Comparison(published_file, nginx(get("/small.bin", "end", len(FILE)), {"small.bin": FILE})),
         "page": grown(growth.catalogue, PRODUCTS // 10, PRODUCTS),
         "import": Comparison(Import, {"sqlite3": SQLiteImport}),
-        "fill": Comparison(Fill, {"libsodium": lambda _: SignatureChecks()}),
+        "fill": Comparison(bulk.order_fill, {"libsodium": lambda _: SignatureChecks()}),
         "size": installed_size,
     },
     "more": {
@@ -132,6 +138,15 @@ GROUPS: dict[str, dict[str, Callable[[Plan], Report]]] = {
         "newest": Comparison(Newest, {}),
         "newest-cold": Comparison(partial(Newest, restarts=True), {}),
         "feed": Comparison(Feed, {}),
+    },
+    "catalogue": {
+        "catalogue-import": fields_beside_register(bulk.CatalogueImport),
+        "catalogue-fill": fields_beside_register(bulk.catalogue_fill),
+    },
+    "recovery": {
+        "failover": partial(recovery.failover, signal.SIGKILL),
+        "failover-silent": partial(recovery.failover, signal.SIGSTOP),
+        "heal": recovery.heal,
     },
     "growth": {
         "live-other": grown(partial(growth.LiveQueries, written="rec"), 0, LIVE_QUERIES),

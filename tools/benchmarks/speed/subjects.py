@@ -112,7 +112,7 @@ class Nats(Subject):
         self.least_median_us = SLOW_SYNC_US if slow_disk else 0
 
     def pids(self) -> list[int]:
-        return [process.pid for process in self.stream.processes]
+        return [process.pid for process in self.stream.processes.values()]
 
     def run(self, seconds: float) -> Result:
         return self.load.run(self.stream.port, self.connections, seconds=seconds)
