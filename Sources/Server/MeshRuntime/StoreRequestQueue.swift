@@ -103,6 +103,8 @@ final class StoreRequestQueue: Sendable {
     /// Works until the queue is empty or a transaction is in progress.
     private func run() {
         let isContended: Bool = writer.isContended
+        let contendedRows: Int = writer.contendedRows
+        state.withLock { $0.backlog.contendedRows = contendedRows }
         var preparedSites: Set<String> = []
         while let step = state.withLock({ $0.takeStep(isContended: isContended) }) {
             switch step {
