@@ -3,22 +3,24 @@
 package struct TableError: Error, Equatable {
     package var message: String
     package var line: Int?
-    /// Whether a limit is exceeded. An import then writes none of the earlier rows either.
-    package var isLimit: Bool
 
-    package init(_ message: String, line: Int? = nil, isLimit: Bool = false) {
+    package init(_ message: String, line: Int? = nil) {
         self.message = message
         self.line = line
-        self.isLimit = isLimit
     }
 
     package static func rowTooLong(line: Int) -> TableError {
-        TableError(
-            "the row is longer than 1 MiB; check for an unclosed quote", line: line, isLimit: true)
+        TableError("the row is longer than 1 MiB; check for an unclosed quote", line: line)
     }
 
     static func rowTooWide(line: Int) -> TableError {
-        TableError("the row has more than \(Row.cellCountMax) fields", line: line, isLimit: true)
+        TableError("the row has more than \(Row.cellCountMax) fields", line: line)
+    }
+
+    static func emptyKey(_ column: String, line: Int) -> TableError {
+        TableError(
+            "the key column '\(column)' is empty; --skip-empty '\(column)' skips such rows",
+            line: line)
     }
 
     var isRowLimit: Bool {
@@ -27,7 +29,7 @@ package struct TableError: Error, Equatable {
     }
 
     func located(at line: Int) -> TableError {
-        TableError(message, line: self.line ?? line, isLimit: isLimit)
+        TableError(message, line: self.line ?? line)
     }
 }
 

@@ -78,7 +78,7 @@ final class XMLEvents {
             case .text(let more): if path.last == inner, !path.contains("rPh") { text += more }
             }
             guard text.count <= Row.byteCountMax else {
-                throw TableError("a cell is longer than 1 MiB", isLimit: true)
+                throw TableError("a cell is longer than 1 MiB")
             }
         }
         return text

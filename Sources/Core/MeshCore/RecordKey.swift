@@ -37,6 +37,14 @@ public struct RecordKey: Hashable, Comparable, Sendable {
     /// Creates a key from text, by the same rules.
     public init(_ text: String) throws(KeyError) { try self.init(validating: Array(text.utf8)) }
 
+    /// Whether a client could confuse the key with another by percent-decoding it once more.
+    package static func hasPercentEscape(_ bytes: [UInt8]) -> Bool {
+        bytes.indices.dropLast(2).contains {
+            bytes[$0] == UInt8(ascii: "%") && Hex.isDigit(bytes[$0 + 1])
+                && Hex.isDigit(bytes[$0 + 2])
+        }
+    }
+
     /// Hashes all bytes in one call. `Array` would hash them one by one, which is costly because a
     /// batch looks up each of its keys several times.
     public func hash(into hasher: inout Hasher) {

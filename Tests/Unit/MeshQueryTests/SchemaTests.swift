@@ -104,3 +104,21 @@ import Testing
         }
     }
 }
+
+@Suite struct `The type that a schema gives a member` {
+    @Test(arguments: [
+        (#"{"properties":{"stop_id":{"type":["integer","null"]}}}"#, true),
+        (#"{"allOf":[{"properties":{"stop_id":{"enum":[1,2]}}}]}"#, true),
+        (
+            ##"{"properties":{"stop_id":{"$ref":"#/$defs/n"}},"$defs":{"n":{"type":"number"}}}"##,
+            true
+        ),
+        (#"{"patternProperties":{"_id$":{"type":"number"}}}"#, true),
+        (#"{"additionalProperties":{"type":"number"}}"#, true),
+        (#"{"properties":{"stop_id":{}},"additionalProperties":{"type":"number"}}"#, false),
+        (#"{"properties":{"stop":{"properties":{"stop_id":{"type":"number"}}}}}"#, false),
+    ])
+    func `is found through references and combinations`(schema: String, isNumber: Bool) throws {
+        #expect(try ValueSchema(decoding: Array(schema.utf8)).declaresNumber("stop_id") == isNumber)
+    }
+}

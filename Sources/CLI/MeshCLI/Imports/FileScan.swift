@@ -10,10 +10,7 @@ struct FileScan {
     private let isForAllSites: Bool
     private let comparesValues: Bool
 
-    /// The number of rows before `badRow`, or of all rows.
     private(set) var rowCount: Int = 0
-    /// The first malformed row. The rows before it are still imported.
-    private(set) var badRow: TableError?
     private(set) var samples: [ImportRecord] = []
     private(set) var keys: KeyCount = KeyCount()
     /// The counted rows, if they could all be kept.
@@ -24,13 +21,15 @@ struct FileScan {
         self.comparesValues = comparesValues
     }
 
-    /// Throws if none of the file may be written: it exceeds a limit, or would mix sites.
-    mutating func read(_ records: any RecordReader, progress: (_ rows: Int) -> Void) throws {
-        while let record = try next(of: records) {
-            try check(record)
+    /// Throws at the first row that cannot be written.
+    mutating func read(_ source: ImportSource, progress: (_ rows: Int) -> Void) throws {
+        let isTable: Bool = source.columnCount != nil
+        while let record = try source.records.next() {
+            try check(record, hasKnownNames: isTable && rowCount > 0)
             keys.add(
                 record.site.map { $0.utf8 + [0] + record.key } ?? record.key,
-                valueHash: comparesValues ? record.value.hashValue : 0)
+                value: comparesValues ? record.value.body : nil, line: record.line,
+                filledCount: record.filledCount)
             if cache?.append(record) == false { cache = nil }
             if samples.count < Self.sampleCount { samples.append(record) }
             rowCount += 1
@@ -38,19 +37,13 @@ struct FileScan {
         }
     }
 
-    private mutating func next(of records: any RecordReader) throws -> ImportRecord? {
-        do {
-            guard let record = try records.next() else { return nil }
-            guard isForAllSites, record.site == nil else { return record }
-            badRow = TableError(
+    private func check(_ record: ImportRecord, hasKnownNames: Bool) throws {
+        if isForAllSites, record.site == nil {
+            throw TableError(
                 "--site '*' needs the output of 'meshctl export' for a per-site namespace",
                 line: record.line)
-        } catch let error as TableError where !error.isLimit { badRow = error }
-        return nil
-    }
-
-    private func check(_ record: ImportRecord) throws {
-        if let violation = limits.violation(by: record.value) {
+        }
+        if let violation = limits.violation(by: record, hasKnownNames: hasKnownNames) {
             throw TableError("key \(record.key[...].quoted): \(violation)", line: record.line)
         }
         if !isForAllSites, let site = record.site, let first = samples.first?.site, site != first {

@@ -16,8 +16,8 @@ struct Import: AsyncParsableCommand {
             encoding, separator and header are detected; --dry-run shows the result. Cells are \
             stored as text unless you give --types.
 
-            A file that exceeds a limit is refused before any row is written. Otherwise \
-            an import stops at a bad row and reports how many rows were written. Correct the row \
+            The whole file is checked first, and nothing is written if a row is bad. If the \
+            server refuses a row, the import reports how many rows were written. Correct the cause \
             and run the same command again. A log keeps the rows that it already has. In other \
             namespaces, each run sets the keys, or counters, to the file's values. Unchanged rows \
             are skipped, so they are not sent to other servers again.
@@ -36,6 +36,13 @@ struct Import: AsyncParsableCommand {
     )
     var file: String
     @Option(help: "The columns that form the key, comma-separated.") var key: String
+    @Option(help: "Further columns, comma-separated, that extend the key where they are not empty.")
+    var optionalKey: String?
+    @Option(
+        help: ArgumentHelp(
+            "Skip and count the rows in which this column is empty. Repeatable.",
+            valueName: "column"))
+    var skipEmpty: [String] = []
     @Option(help: "The number of rows per batch (1 to 1000).") var batch = 500
     @OptionGroup var table: TableFlags
     @OptionGroup var types: TypeFlags
@@ -68,16 +75,22 @@ struct Import: AsyncParsableCommand {
             let client = try connection.client()
             let (policy, obstacle) = try await destination(client)
             if let obstacle { Console.report(DryRunSupport.caveat(obstacle)) }
+            var declarations = NamespaceDeclarations()
+            if obstacle == nil {
+                try await declarations.read(
+                    namespace, at: client, includesIndex: try types.options().infers)
+            }
             let source = try ImportSource(
-                input, options: try recordOptions(policy), warnings: warnings)
-            let scan: FileScan = try scan(source, policy: policy)
-            let repeats: KeyCount.Repeats = repeats(in: scan)
+                input, options: try recordOptions(policy, declarations), warnings: warnings)
+            let limits = RecordLimits(
+                mergesByField: policy?.merge == "fields", schema: declarations.schema)
+            let scan: FileScan = try scan(source, limits: limits, policy: policy)
+            report(skippedCount: source.records.skippedCount)
+            let repeats: KeyCount.Repeats = try checkRepeats(in: scan, merge: policy?.merge)
             if obstacle == nil {
                 try await send(source, scan, repeats: repeats, client: client, merge: policy?.merge)
-            } else if let badRow = scan.badRow {
-                throw badRow
             }
-            report(rowCount: scan.rowCount, repeatCount: repeats.count, merge: policy?.merge)
+            report(rowCount: scan.rowCount, repeatCount: repeats.all.count, merge: policy?.merge)
         } catch let error as TableError {
             throw Failure(
                 name(error.message, line: error.line) + (dryRun ? "" : "\n0 rows were written"))
@@ -103,9 +116,14 @@ struct Import: AsyncParsableCommand {
         }
     }
 
-    private func recordOptions(_ policy: NamespaceView?) throws -> RecordOptions {
+    private func recordOptions(_ policy: NamespaceView?, _ declarations: NamespaceDeclarations)
+        throws -> RecordOptions
+    {
         var options = RecordOptions(key: keyColumns)
+        options.optionalKey = optionalKey?.split(separator: ",").map(String.init) ?? []
+        options.skipsEmpty = skipEmpty
         options.types = try types.options()
+        options.types.expectsNumber = { declarations.expectsNumber(in: $0) }
         options.lowercasesNames = lowercaseNames
         options.isCounter = policy.map { $0.merge == "counter" } ?? (value != nil)
         options.counterColumn = value
@@ -121,26 +139,46 @@ struct Import: AsyncParsableCommand {
         return options
     }
 
-    private func scan(_ source: ImportSource, policy: NamespaceView?) throws -> FileScan {
+    private func scan(_ source: ImportSource, limits: RecordLimits, policy: NamespaceView?) throws
+        -> FileScan
+    {
         var scan = FileScan(
-            limits: RecordLimits(mergesByField: policy?.merge == "fields"),
-            isForAllSites: site.isAll,
-            comparesValues: dryRun)
+            limits: limits, isForAllSites: site.isAll,
+            comparesValues: dryRun || policy?.merge == "log")
         var progress = ImportProgress("read", size: source.input.file.size)
         defer {
             progress.end()
             if dryRun { preview(source, scan, isPerSite: policy?.audience == "site") }
         }
-        try scan.read(source.records) { progress.show(rows: $0, done: source.input.file.position) }
+        try scan.read(source) { progress.show(rows: $0, done: source.input.file.position) }
         try source.finish()
         return scan
     }
 
-    private func repeats(in scan: FileScan) -> KeyCount.Repeats {
-        do { return try scan.keys.repeats() } catch {
+    /// Refuses a repeated key that a log would refuse, and asks before a row replaces a fuller one.
+    /// Scripts get only a warning for the latter, for compatibility.
+    private func checkRepeats(in scan: FileScan, merge: String?) throws -> KeyCount.Repeats {
+        let repeats: KeyCount.Repeats
+        do { repeats = try scan.keys.repeats() } catch {
             Console.report("could not check for duplicate keys: \(error)")
             return KeyCount.Repeats()
         }
+        if merge == "log", let change = repeats.changed.first {
+            throw TableError(
+                "line \(change.earlierLine) has the same key with another value, and a log takes only one",
+                line: change.line)
+        }
+        guard let loss = repeats.emptier.first else { return repeats }
+        let more: Int = repeats.emptier.count - 1
+        let notice: String =
+            "this row replaces line \(loss.earlierLine), which has the same key and more values"
+            + (more > 0 ? " (and \(more) more like it)" : "")
+            + "; add a column to --key, or leave out such rows with --skip-empty"
+        Console.report("warning: " + name(notice, line: loss.line))
+        if !dryRun, Console.isInteractive {
+            try Consent.prompt.require(namespace, to: "keep only the last row of each key")
+        }
+        return repeats
     }
 
     private func sender(for source: ImportSource, writer: BatchWriter, merge: String?) throws
@@ -175,13 +213,13 @@ struct Import: AsyncParsableCommand {
                 // Exported records may have expired since the scan.
                 guard let record = try records.next() else { break }
                 let site: String? = site.isAll ? record.site : self.site.name
-                if row == repeats.first {
+                if row == repeats.all.first?.row {
                     let notice: String = "key \(record.key[...].quoted) is the first to be repeated"
                     Console.report("warning: " + name(notice, line: record.line))
                 }
-                if dryRun, row == repeats.first || row == repeats.firstChange,
+                if dryRun, row == repeats.all.first?.row || row == repeats.changed.first?.row,
                     let refusal = await writer.refusal(
-                        ofRepeated: record, at: site, isChanged: row == repeats.firstChange)
+                        ofRepeated: record, at: site, isChanged: row == repeats.changed.first?.row)
                 {
                     throw refusal
                 }
@@ -191,7 +229,6 @@ struct Import: AsyncParsableCommand {
                 }
                 sender.add(record)
             }
-            if let error = scan.badRow { throw error }
         } catch { badRow = Failure(of: name.locating(error)) ?? Failure("\(error)") }
         await sender.finish()
         progress.end()
@@ -222,6 +259,12 @@ struct Import: AsyncParsableCommand {
         if isPerSite { facts.append(["Site", site.text ?? "the server's own (see --site)"]) }
         facts.append(["Rows", "\(scan.rowCount)"])
         Console.table(["", ""], facts + samples, noHeaders: true)
+    }
+
+    private func report(skippedCount: Int) {
+        guard skippedCount > 0 else { return }
+        let columns: String = skipEmpty.map { "'\($0)'" }.joined(separator: " or ")
+        Console.report("rows skipped for an empty \(columns): \(skippedCount)")
     }
 
     private func report(rowCount: Int, repeatCount: Int, merge: String?) {

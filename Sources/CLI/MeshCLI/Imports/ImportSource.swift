@@ -8,7 +8,7 @@ import MeshTableIO
 /// The records of the file that is being imported.
 struct ImportSource {
     let input: TableFile
-    let records: any RecordReader
+    let records: any InputRecords
     private let options: RecordOptions
     private let table: Table?
 

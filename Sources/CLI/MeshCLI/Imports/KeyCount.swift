@@ -2,24 +2,43 @@
 
 import MeshBasics
 
-/// Finds the rows of a file that repeat a key, with at most a 64th of the rows in memory.
+/// Finds the rows of a file that repeat a key, with at most a 64th of the keys in memory.
 ///
 /// It compares 64-bit hashes: among ten million keys, two collide once in about 400,000 files.
-/// The hashes are partitioned into temporary files, which are then sorted one at a time.
+/// The hashes are partitioned into temporary files, which are then read one at a time.
 struct KeyCount {
-    /// Rows are numbered from 0, in the order in which they were added.
+    /// A row that has the key of an earlier one. Rows are numbered from 0 as they are added.
+    struct Repeat: Equatable {
+        let row: Int
+        let line: Int
+        let earlierLine: Int
+    }
+
+    /// The repeats of one kind.
+    struct Tally {
+        private(set) var count: Int = 0
+        private(set) var first: Repeat?
+
+        fileprivate mutating func add(_ found: Repeat) {
+            count += 1
+            if found.row < first?.row ?? .max { first = found }
+        }
+    }
+
     struct Repeats {
-        var count: Int = 0
-        /// The first row that has the key of an earlier one.
-        var first: Int?
-        /// The first such row with a different value.
-        var firstChange: Int?
+        var all: Tally = Tally()
+        /// The rows whose value differs from that of the previous row with their key.
+        var changed: Tally = Tally()
+        /// The rows that have fewer filled cells than that row.
+        var emptier: Tally = Tally()
     }
 
     private struct Entry: BitwiseCopyable {
         let key: Int
         let value: Int
         let row: Int
+        let line: Int
+        let filledCount: Int
     }
 
     private static let partCount: Int = 64
@@ -30,11 +49,11 @@ struct KeyCount {
     private var rowCount: Int = 0
     private var failure: (any Error)?
 
-    mutating func add(_ key: [UInt8], valueHash: Int = 0) {
+    mutating func add(_ key: [UInt8], value: [UInt8]?, line: Int, filledCount: Int) {
         guard failure == nil else { return }
-        var hasher = Hasher()
-        key.withUnsafeBytes { hasher.combine(bytes: $0) }
-        let entry = Entry(key: hasher.finalize(), value: valueHash, row: rowCount)
+        let entry = Entry(
+            key: Self.hash(key), value: value.map(Self.hash) ?? 0, row: rowCount, line: line,
+            filledCount: filledCount)
         let part: Int = entry.key & (Self.partCount - 1)
         buffers[part].append(entry)
         rowCount += 1
@@ -46,18 +65,22 @@ struct KeyCount {
         if let failure { throw failure }
         var repeats = Repeats()
         for part in 0..<Self.partCount {
-            var entries: [Entry] = try spilled(part) + buffers[part]
-            entries.sort { ($0.key, $0.row) < ($1.key, $1.row) }
-            for (earlier, later) in zip(entries, entries.dropFirst()) where earlier.key == later.key
-            {
-                repeats.count += 1
-                repeats.first = min(repeats.first ?? .max, later.row)
-                if earlier.value != later.value {
-                    repeats.firstChange = min(repeats.firstChange ?? .max, later.row)
-                }
+            var latest: [Int: Entry] = [:]
+            try forEachEntry(in: part) { later in
+                guard let earlier = latest.updateValue(later, forKey: later.key) else { return }
+                let found = Repeat(row: later.row, line: later.line, earlierLine: earlier.line)
+                repeats.all.add(found)
+                if later.value != earlier.value { repeats.changed.add(found) }
+                if later.filledCount < earlier.filledCount { repeats.emptier.add(found) }
             }
         }
         return repeats
+    }
+
+    private static func hash(_ bytes: [UInt8]) -> Int {
+        var hasher = Hasher()
+        bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
+        return hasher.finalize()
     }
 
     private mutating func spill(_ part: Int) throws {
@@ -67,13 +90,20 @@ struct KeyCount {
         buffers[part].removeAll(keepingCapacity: true)
     }
 
-    private func spilled(_ part: Int) throws -> [Entry] {
-        guard let file = files[part] else { return [] }
+    /// Visits a partition in the order of its rows.
+    private func forEachEntry(in part: Int, _ visit: (Entry) -> Void) throws {
         let size: Int = MemoryLayout<Entry>.stride
-        return try file.read(at: 0).withUnsafeBytes { raw in
-            (0..<raw.count / size).map {
-                raw.loadUnaligned(fromByteOffset: size * $0, as: Entry.self)
+        var offset: Int = 0
+        while let block = try files[part]?.read(upTo: size * Self.bufferedEntriesMax, at: offset),
+            !block.isEmpty
+        {
+            block.withUnsafeBytes { raw in
+                for index in 0..<raw.count / size {
+                    visit(raw.loadUnaligned(fromByteOffset: size * index, as: Entry.self))
+                }
             }
+            offset += block.count
         }
+        for entry in buffers[part] { visit(entry) }
     }
 }

@@ -2,37 +2,55 @@
 
 import FoundationEssentials
 import MeshCore
+import MeshQuery
 import MeshReplication
 import MeshTable
 
-/// Checks a value against those server limits that do not depend on stored data.
+/// Checks a record against those rules of the server that do not depend on stored data.
 struct RecordLimits {
     let mergesByField: Bool
+    let schema: ValueSchema?
 
-    /// Describes the exceeded limit, if any. `.count` is a counter's value, which has no body.
-    func violation(by value: ImportRecord.Value) -> String? {
-        switch value {
-        case .count: nil
-        case .json(let json) where Self.isValidButTooDeep(json): JSONObject.tooDeep
-        case .exported(let jsonBytes)
-        where !mergesByField && jsonBytes.count <= Record.bodyBytesMax: nil
-        case .json, .exported: value.body.flatMap(violation(byBody:))
+    /// Describes the broken rule, if any.
+    ///
+    /// - Parameter hasKnownNames: whether a record with the same field names has passed.
+    func violation(by record: ImportRecord, hasKnownNames: Bool) -> String? {
+        if RecordKey.hasPercentEscape(record.key) {
+            return "the key contains a percent escape, such as %2F"
         }
-    }
-
-    private func violation(byBody body: [UInt8]) -> String? {
+        let checksNames: Bool = mergesByField && !hasKnownNames
+        switch record.value {
+        case .json(let json) where Self.isValidButTooDeep(json): return JSONObject.tooDeep
+        case .exported(let jsonBytes)
+        where !checksNames && schema == nil && jsonBytes.count <= Record.bodyBytesMax: return nil
+        default: break
+        }
+        guard let body = record.value.body else { return nil }
         guard body.count <= Record.bodyBytesMax else {
             return "the value has \(body.count) bytes; the limit is \(Record.bodyBytesMax)"
         }
-        let (countMax, nameMax): (Int, Int) = (
-            FieldSpecification.fieldsMax, FieldSpecification.nameBytesMax
-        )
-        // A short body cannot exceed the field limits. A non-object is left to the server.
-        guard mergesByField, body.count > nameMax, let fields = try? FieldObject.members(of: body)
-        else { return nil }
+        return (checksNames ? Self.violation(byNamesIn: body) : nil) ?? mismatch(of: body)
+    }
+
+    private func mismatch(of body: [UInt8]) -> String? {
+        do throws(ValueSchema.Violation) { try schema?.check(body) } catch {
+            // The server's version may have other limits, so it decides in that case.
+            return error.isLimit ? nil : error.description
+        }
+        return nil
+    }
+
+    private static func violation(byNamesIn body: [UInt8]) -> String? {
+        let countMax: Int = FieldSpecification.fieldsMax
+        let nameMax: Int = FieldSpecification.nameBytesMax
+        // A value that is not an object is left to the server.
+        guard let fields = try? FieldObject.members(of: body) else { return nil }
         guard fields.count <= countMax else {
             return
                 "the row has \(fields.count) fields; the limit in a fields namespace is \(countMax)"
+        }
+        if fields.contains(where: { $0.name.isEmpty }) {
+            return "a field has no name, which it needs in a fields namespace"
         }
         return fields.first { $0.name.count > nameMax }.map {
             "the field name \($0.name[...].quoted) has \($0.name.count) bytes; the limit is \(nameMax)"

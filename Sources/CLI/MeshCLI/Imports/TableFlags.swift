@@ -55,8 +55,8 @@ struct TypeFlags: ParsableArguments {
     var dateFormat: String?
     @Option(
         help: ArgumentHelp(
-            "Declare a column as text, number, boolean or date. Repeatable.", valueName: "name:type"
-        ))
+            "Declare a column as text, code (text without a leading apostrophe), number, boolean or date. Repeatable.",
+            valueName: "name:type"))
     var column: [String] = []
 
     func validate() throws { _ = try options() }
@@ -83,7 +83,7 @@ struct TypeFlags: ParsableArguments {
                 let kind = ColumnKind(rawValue: String(text[colon...].dropFirst()))
             else {
                 throw ValidationError(
-                    "--column must be NAME:text, NAME:number, NAME:boolean or NAME:date, not '\(text)'"
+                    "--column must be NAME:text, NAME:code, NAME:number, NAME:boolean or NAME:date, not '\(text)'"
                 )
             }
             return (String(text[..<colon]), kind)

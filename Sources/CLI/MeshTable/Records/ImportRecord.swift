@@ -17,15 +17,12 @@ package struct ImportRecord: Equatable, Sendable {
     package let value: Value
     /// The site that an exported record came from.
     package var site: String?
+    /// The number of the row's values that are not empty. Counters and exported records have 0.
+    package var filledCount: Int = 0
 
     package init(line: Int, key: [UInt8], value: Value) throws(TableError) {
         do throws(KeyError) { _ = try RecordKey(validating: key) } catch {
-            let isLimit: Bool =
-                switch error {
-                case .tooLong, .tooManyComponents: true
-                default: false
-                }
-            throw TableError("\(key[...].quoted): \(error)", line: line, isLimit: isLimit)
+            throw TableError("\(key[...].quoted): \(error)", line: line)
         }
         self.line = line
         self.key = key
@@ -33,14 +30,23 @@ package struct ImportRecord: Equatable, Sendable {
     }
 }
 
-/// The records of a table or a JSON input.
 package protocol RecordReader: AnyObject {
     func next() throws -> ImportRecord?
+}
+
+/// The records of a table or a JSON input.
+package protocol InputRecords: RecordReader {
+    /// The number of rows so far that `RecordOptions.skipsEmpty` has left out.
+    var skippedCount: Int { get }
 }
 
 package struct RecordOptions {
     /// The columns whose values, joined with `/`, form the key.
     package var key: [String]
+    /// The columns that extend the key in the rows where they are not empty.
+    package var optionalKey: [String] = []
+    /// A row is skipped if one of these columns is empty.
+    package var skipsEmpty: [String] = []
     package var types = TypeOptions()
     package var lowercasesNames = false
     /// Whether rows are counter values instead of objects.
@@ -53,7 +59,7 @@ package struct RecordOptions {
 
     /// The position of the counter's value: the named column, `value`, or the only one left.
     func counterPosition(in names: [String], line: Int) throws(TableError) -> Int {
-        let keys = key.map { Header.position(of: $0, in: names) }
+        let keys = (key + optionalKey).map { Header.position(of: $0, in: names) }
         let others = names.indices.filter { !keys.contains($0) }
         if let named = Header.position(of: counterColumn ?? "value", in: names) { return named }
         if counterColumn == nil, others.count == 1 { return others[0] }
@@ -68,8 +74,7 @@ extension ImportRecord.Value {
         let number: Int64? = NumberText(cell.trimmed, mark: mark)?.integer
         guard let value = number, value.magnitude <= StrictJSON.integerMax else {
             throw TableError(
-                "a counter needs a whole number of at most 53 bits, not \(cell.quoted)", line: line,
-                isLimit: number != nil)
+                "a counter needs a whole number of at most 53 bits, not \(cell.quoted)", line: line)
         }
         return .count(value)
     }

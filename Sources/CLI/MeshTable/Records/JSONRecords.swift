@@ -3,11 +3,13 @@
 import MeshCore
 
 /// Turns JSON objects into records. A line of `meshctl export` gives the record that it describes.
-package final class JSONRecords: RecordReader {
+package final class JSONRecords: InputRecords {
     private static let checkedCountMax = 100
     private static let ttlDaysMax: Int = 3650
     /// An object with three of these members probably comes from an export.
     private static let exportMembers: [String] = ["scope", "content_type", "etag", "written_ms"]
+
+    package private(set) var skippedCount: Int = 0
 
     private var checkedCount = 0
     private let objects: JSONObjectReader
@@ -26,6 +28,10 @@ package final class JSONRecords: RecordReader {
 
     package func next() throws -> ImportRecord? {
         while let object = try objects.next() {
+            if options.skipsEmpty.contains(where: { Self.isEmpty($0, in: object) }) {
+                skippedCount += 1
+                continue
+            }
             let record: ImportRecord = try self.record(of: object)
             guard case .exported = record.value, try secondsLeft(of: object) ?? 1 <= 0 else {
                 return record
@@ -33,6 +39,16 @@ package final class JSONRecords: RecordReader {
             warnings.add("a record has expired since the export, and is skipped", line: object.line)
         }
         return nil
+    }
+
+    private static func isEmpty(_ field: String, in object: JSONObject) -> Bool {
+        let position: Int? = Header.position(of: field, in: object.members.map(\.name))
+        return position.map { isEmpty(object.members[$0].value) } ?? true
+    }
+
+    /// Matches `null` and `""`.
+    private static func isEmpty(_ json: [UInt8]) -> Bool {
+        json.first == UInt8(ascii: "n") || json.elementsEqual("\"\"".utf8)
     }
 
     /// Returns nil for an exported record that is permanent.
@@ -47,7 +63,9 @@ package final class JSONRecords: RecordReader {
     }
 
     private func record(of object: JSONObject) throws -> ImportRecord {
-        let parts = try options.key.map { try keyPart($0, of: object) }
+        let fields: [String] =
+            options.key + options.optionalKey.filter { !Self.isEmpty($0, in: object) }
+        let parts = try fields.map { try keyPart($0, of: object) }
         let key = Array(parts.joined(separator: "/").utf8)
         if object["deleted"] == Array("true".utf8),
             object.string("etag") != nil || object.string("scope").flatMap({ Scope($0) }) != nil
@@ -55,7 +73,11 @@ package final class JSONRecords: RecordReader {
             throw TableError("a tombstone cannot be imported; remove this line", line: object.line)
         }
         guard let (scope, value) = try exported(object) else {
-            return try ImportRecord(line: object.line, key: key, value: try value(of: object))
+            var record = try ImportRecord(line: object.line, key: key, value: try value(of: object))
+            if !options.isCounter {
+                record.filledCount = object.members.count { !Self.isEmpty($0.value) }
+            }
+            return record
         }
         var suffix = ""
         if object["twin"] == Array("true".utf8) {
@@ -80,9 +102,10 @@ package final class JSONRecords: RecordReader {
             case let (name, value) = object.members[position], value.first != UInt8(ascii: "n")
         else {
             throw TableError(
-                "the key field '\(field)' is missing or null; the fields are \(Header.list(names))",
+                "the key field '\(field)' is missing or null (see --skip-empty); the fields are \(Header.list(names))",
                 line: object.line)
         }
+        guard !Self.isEmpty(value) else { throw .emptyKey(name, line: object.line) }
         if let text = object.string(name) { return text }
         guard value.first != UInt8(ascii: "{"), value.first != UInt8(ascii: "[") else {
             throw TableError("the key field '\(field)' is an object or array", line: object.line)

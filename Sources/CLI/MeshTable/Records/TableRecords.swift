@@ -4,9 +4,10 @@
 ///
 /// If any column may get a type, the table is read twice, so that a late row cannot contradict a
 /// guess. Otherwise the columns are profiled while they are read, for the warnings.
-package final class TableRecords: RecordReader {
+package final class TableRecords: InputRecords {
     package let names: [String]
     package private(set) var types: [ColumnType]
+    package private(set) var skippedCount: Int = 0
 
     private let options: RecordOptions
     private let warnings: Warnings
@@ -14,6 +15,8 @@ package final class TableRecords: RecordReader {
     /// with a counter's amount) and the keys of `declared` are positions in `names`.
     private let indexes: [Int]
     private let keys: [Int]
+    /// The indexes of the cells that a row needs in order not to be skipped.
+    private let needed: [Int]
     private let counter: Int?
     private var declared: [Int: ColumnKind] = [:]
     /// Each field's `"name":`, after a brace or a comma.
@@ -39,7 +42,12 @@ package final class TableRecords: RecordReader {
         self.options = options
         self.warnings = warnings
         indexes = header.columns.map(\.index)
-        keys = try options.key.map { try position($0, for: "--key") }
+        keys =
+            try options.key.map { try position($0, for: "--key") }
+            + options.optionalKey.map { try position($0, for: "--optional-key") }
+        needed = try options.skipsEmpty.map {
+            header.columns[try position($0, for: "--skip-empty")].index
+        }
         counter =
             try options.isCounter ? options.counterPosition(in: names, line: header.row.line) : nil
         for (column, kind) in options.types.declared {
@@ -49,8 +57,8 @@ package final class TableRecords: RecordReader {
         isTyped = options.types.infers || !declared.isEmpty
         types = names.map { _ in .text }
         profiles = names.map { _ in ColumnProfile() }
-        let used: CounterColumns? = counter.map { [keys, indexes] value in
-            (keys.map { indexes[$0] }, indexes[value])
+        let used: CounterColumns? = counter.map { [keys, indexes, needed] value in
+            (keys.map { indexes[$0] } + needed, indexes[value])
         }
         rows = try table.rows(counter: used, warnings: warnings)
         for name in names {
@@ -68,12 +76,37 @@ package final class TableRecords: RecordReader {
     }
 
     package func next() throws -> ImportRecord? {
-        guard try rows.read(into: &row) else { return nil }
-        if !isTyped { profile() }
+        while try rows.read(into: &row) {
+            if isSkipped {
+                skippedCount += 1
+                continue
+            }
+            if !isTyped { profile() }
+            var record = try ImportRecord(line: row.line, key: try key(), value: try value())
+            if counter == nil { record.filledCount = row.filledCount }
+            return record
+        }
+        return nil
+    }
+
+    /// Adds the warnings about columns that stay text. Call it after the last row that is read.
+    package func finish() throws {
+        if !isTyped { try decideTypes() }
+    }
+
+    private var isSkipped: Bool { needed.contains { row[$0].trimmed.isEmpty } }
+
+    private func key() throws(TableError) -> [UInt8] {
         var key: [UInt8] = []
         for (part, position) in keys.enumerated() {
+            let cell: Bytes = row[indexes[position]]
+            let text: Bytes = declared[position] == .code ? ColumnType.code(in: cell) : cell
+            if text.isEmpty {
+                guard part < options.key.count else { continue }
+                throw .emptyKey(names[position], line: row.line)
+            }
             if part > 0 { key.append(UInt8(ascii: "/")) }
-            key += row[indexes[position]]
+            key += text
         }
         if key[...].trimmed.count < key.count {
             warnings.add("a key starts or ends with a space", line: row.line)
@@ -84,12 +117,7 @@ package final class TableRecords: RecordReader {
                 "a key has a combining accent; it differs from the same text with a composed letter",
                 line: row.line)
         }
-        return try ImportRecord(line: row.line, key: key, value: try value())
-    }
-
-    /// Adds the warnings about columns that stay text. Call it after the last row that is read.
-    package func finish() throws {
-        if !isTyped { try decideTypes() }
+        return key
     }
 
     private func value() throws(TableError) -> ImportRecord.Value {
@@ -117,8 +145,10 @@ package final class TableRecords: RecordReader {
 
     private func inferTypes(of table: Table, counter used: CounterColumns?) throws {
         let all = try table.rows(counter: used, warnings: Warnings())
-        // Stop quietly at a bad row. The second pass reports it, after returning the earlier rows.
-        while (try? all.read(into: &row)) == true { profile() }
+        // Stop quietly at a bad row. The second pass reports it, or an earlier fault.
+        while (try? all.read(into: &row)) == true {
+            if !isSkipped { profile() }
+        }
         try decideTypes()
     }
 
@@ -128,7 +158,8 @@ package final class TableRecords: RecordReader {
         for (position, name) in names.enumerated() {
             var verdict = TypeInference.Verdict()
             if keys.contains(position), declared[position] == nil {
-                verdict.warning = TypeInference.alterationWarning(in: profiles[position])
+                verdict.warning = TypeInference.alterationWarning(
+                    in: profiles[position], named: name)
             } else if counter == nil || counter == position {
                 verdict = try inference.verdict(
                     on: profiles[position], named: name, declared: declared[position])

@@ -19,7 +19,7 @@ package struct JSONObject {
         self.text = text
         do { members = try StrictJSON.members(of: text) } catch {
             guard !error.reason.hasPrefix("nested") else {
-                throw TableError(Self.tooDeep, line: line, isLimit: true)
+                throw TableError(Self.tooDeep, line: line)
             }
             throw TableError("not a JSON object: byte \(error.offset): \(error.reason)", line: line)
         }
@@ -89,7 +89,7 @@ package final class JSONObjectReader {
             guard text.count < Row.byteCountMax else {
                 throw TableError(
                     "the JSON object is longer than 1 MiB; give an array of objects, or one object per line",
-                    line: start, isLimit: true)
+                    line: start)
             }
             text.append(byte)
             if isInString || !(byte.isSpace || byte.isLineBreak) { compact.append(byte) }

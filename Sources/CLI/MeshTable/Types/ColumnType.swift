@@ -2,7 +2,7 @@
 
 /// The types that a user can declare for a column.
 package enum ColumnKind: String, CaseIterable, Sendable {
-    case text, number, boolean, date
+    case text, code, number, boolean, date
 }
 
 /// How cells become JSON values.
@@ -12,19 +12,22 @@ package struct TypeOptions {
     package var decimal: DecimalMark?
     package var dateOrder: DateOrder?
     package var declared: [(column: String, kind: ColumnKind)] = []
+    /// Whether the destination may need numbers in a column, even if its name is an identifier's.
+    package var expectsNumber: @Sendable (_ column: String) -> Bool = { _ in false }
 
     package init() {}
 }
 
 /// A column's type, with the notation of its values.
 package enum ColumnType: Equatable, CustomStringConvertible {
-    case text, boolean
+    case text, code, boolean
     case number(DecimalMark)
     case date(DateOrder)
 
     package var description: String {
         switch self {
         case .text: "text"
+        case .code: "code"
         case .boolean: "boolean"
         case .number(let mark): mark == .point ? "number" : "number (decimal comma)"
         case .date(let order): order == .ymd ? "date" : "date (\(order.rawValue))"
@@ -42,11 +45,17 @@ package enum ColumnType: Equatable, CustomStringConvertible {
         return falseWords.contains(where: cell.matches) ? false : nil
     }
 
+    /// Removes the apostrophe with which an export, such as Shopify's, marks `'00417` as text.
+    static func code(in cell: Bytes) -> Bytes {
+        cell.first == UInt8(ascii: "'") ? cell.dropFirst() : cell
+    }
+
     /// Appends a cell as JSON. Returns false if it does not fit the type.
     func append(_ row: Row, at index: Int, to json: inout [UInt8]) -> Bool {
         let cell = self == .text ? row[index] : row[index].trimmed
         switch self {
         case .text: appendJSONString(cell, to: &json)
+        case .code: appendJSONString(Self.code(in: row[index]), to: &json)
         case _ where cell.isEmpty: json += "null".utf8
         case .boolean:
             guard let value = Self.boolean(cell) else { return false }

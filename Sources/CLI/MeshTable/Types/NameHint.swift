@@ -30,6 +30,13 @@ enum NameHint {
         self = isDate ? .date : isCode ? .code : .amount
     }
 
+    /// An identifier is text where it is the key, so it must be text where it refers to one. The
+    /// other words, as in `price_id`, only say what it identifies.
+    static func isIdentifier(_ name: String) -> Bool {
+        let words: [String] = Self.words(in: name)
+        return words.first == "id" || words.last == "id" || words.last == "sku"
+    }
+
     /// Splits both `unit_price` and `unitPrice`.
     private static func words(in name: String) -> [String] {
         var spaced = ""

@@ -30,8 +30,11 @@ struct TypeInference {
         throws(TableError) -> Verdict
     {
         guard let declared else {
-            if let warning = Self.alterationWarning(in: column) { return Verdict(warning: warning) }
-            let hint = NameHint(name)
+            if let warning = Self.alterationWarning(in: column, named: name) {
+                return Verdict(warning: warning)
+            }
+            let isIdentifier: Bool = NameHint.isIdentifier(name) && !options.expectsNumber(name)
+            let hint: NameHint? = isIdentifier ? .code : NameHint(name)
             if column.filled == 0 || Self.holdsCodes(column, hint: hint) { return Verdict() }
             if hint == .date, column.serialDays.count == column.filled, let example = column.first {
                 return Verdict(
@@ -47,6 +50,7 @@ struct TypeInference {
         let verdict =
             switch declared {
             case .text: Verdict()
+            case .code: Verdict(type: .code)
             case .boolean: Verdict(type: .boolean)
             case .number: number(column, fallback: commonMark)
             case .date: date(column)
@@ -58,13 +62,13 @@ struct TypeInference {
     }
 
     /// Returns a warning if a spreadsheet seems to have altered the values before the export.
-    static func alterationWarning(in column: ColumnProfile) -> String? {
+    static func alterationWarning(in column: ColumnProfile, named name: String) -> String? {
         if let example = column.shortenedCodes.first {
             return
                 "\(example.description) may be a long code that a spreadsheet has rounded; format the column as text there and save again"
         }
         return column.apostrophes.first.map {
-            "\($0.description) is stored with its apostrophe; remove that if it only marks the cell as text"
+            "\($0.description) is stored with its apostrophe; if that only marks the cell as text, give --column '\(name):code'"
         }
     }
 

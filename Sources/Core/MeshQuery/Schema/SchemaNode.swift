@@ -95,6 +95,20 @@ struct SchemaGraph: Sendable {
     let nodes: [SchemaNode]
     let references: [Reference]
 
+    /// The keywords of these subschemas, and of those that they may apply to the same value.
+    func keywords(from start: [SchemaNode.ID]) -> [SchemaNode.Keywords] {
+        var seen: Set<SchemaNode.ID> = []
+        var pending: [SchemaNode.ID] = start
+        while let id = pending.popLast() {
+            guard seen.insert(id).inserted else { continue }
+            let general: SchemaNode.General = nodes[id].keywords.general
+            pending += general.allOf + general.anyOf + general.oneOf
+            pending += [general.then, general.otherwise].compactMap { $0 }
+            pending += general.references.map { references[$0].target }
+        }
+        return seen.sorted().map { nodes[$0].keywords }
+    }
+
     /// A subschema that leads back to itself without descending into the value, or to one that
     /// does. Validating against it would not end.
     var cyclicNode: SchemaNode.ID? {

@@ -49,6 +49,24 @@ package struct ValueSchema: Sendable {
         }
     }
 
+    /// Whether the schema gives a top-level member a numeric type, or lists numbers as its values.
+    package func declaresNumber(_ member: String) -> Bool {
+        let name: [UInt8] = Array(member.utf8)
+        var budget = SchemaBudget()
+        var ids: [SchemaNode.ID] = []
+        for objects in graph.keywords(from: [0]).map(\.objects) {
+            var own: [SchemaNode.ID] = objects.properties[name].map { [$0] } ?? []
+            for (pattern, id) in objects.patterns
+            where (try? pattern.isFound(in: name, budget: &budget)) == true { own.append(id) }
+            if own.isEmpty, let id = objects.additional { own = [id] }
+            ids += own
+        }
+        return graph.keywords(from: ids).map(\.general).contains { general in
+            general.kinds.contains(.number) || general.kinds.contains(.integer)
+                || general.choices.contains { $0.ordered.contains { $0.kind == .number } }
+        }
+    }
+
     package func check(_ bytes: [UInt8]) throws(Violation) {
         var budget = SchemaBudget()
         try check(bytes, budget: &budget)

@@ -10,11 +10,7 @@ extension RecordKey {
     /// Validates a key, and rejects one that a client could confuse with another by
     /// percent-decoding it once more.
     package static func unambiguous(_ bytes: [UInt8]) throws(MeshError) -> RecordKey {
-        let hasEscape = bytes.indices.dropLast(2).contains {
-            bytes[$0] == UInt8(ascii: "%") && Hex.isDigit(bytes[$0 + 1])
-                && Hex.isDigit(bytes[$0 + 2])
-        }
-        guard !hasEscape else {
+        guard !hasPercentEscape(bytes) else {
             throw MeshError(
                 .badKey, "the key contains a percent escape; it may be percent-encoded twice")
         }

@@ -225,7 +225,7 @@ class ImportTypes(ImportCase):
         self.assertEqual(self.load(content, "--types")["7"]["x"], "7")
         self.assertIn("'n/a' on line 302 is not a number", self.stderr)
         result = run_import(namespace(), "t.csv", "--column=x:number", check=False)
-        self.assert_fails(result, "t.csv:302: column 'x': 'n/a' is not a number", "300 rows were written")
+        self.assert_fails(result, "t.csv:302: column 'x': 'n/a' is not a number", "\n0 rows were written")
 
     def test_dry_run_reports_and_writes_nothing(self):
         name = namespace()
@@ -237,10 +237,11 @@ class ImportTypes(ImportCase):
 
 
 class ImportWrites(ImportCase):
-    def test_rows_before_a_bad_one_are_written_and_a_corrected_file_completes_a_log(self):
+    def test_a_corrected_file_completes_a_log(self):
         name = namespace("log")
+        run_import(name, save(MENU))
         result = run_import(name, save(MENU + "003,Salt, coarse\n"), check=False)
-        self.assert_fails(result, "t.csv:4: expected 2 fields, found 3", "2 rows were written (lines 2 to 3)")
+        self.assert_fails(result, "t.csv:4: expected 2 fields, found 3", "\n0 rows were written")
         self.assertEqual(records(name), MENU_RECORDS)
         for _ in range(2):
             self.assertEqual(run_import(name, save(MENU + "003,Salt\n")).stdout, "3 records\n")
@@ -248,14 +249,15 @@ class ImportWrites(ImportCase):
         self.assert_fails(run_import(name, save(MENU + "003,Sugar\n"), check=False), "t.csv:4: key '003'", "exists")
 
     def test_a_rejected_row_is_named_and_the_count_is_exact(self):
-        name = namespace()
-        rows = [f"{n:03}{'%2F' if n == 25 else ''},\n" for n in range(100)]
+        name = namespace("log")
+        server.admin("PUT", f"/v1/records/{name}/025", 1)
+        rows = [f"{n:03},\n" for n in range(100)]
         result = run_import(name, save("sku,name\n" + "".join(rows)), "--batch=10", check=False)
-        written = records(name)
-        self.assert_fails(result, "t.csv:27: key '025%2F'", f" {len(written)} rows were written (lines 2 to 26")
-        self.assertEqual(list(written)[:25], [f"{n:03}" for n in range(25)])
-        result = run_import(name, save("sku,name\na%2Fb,x\n"), check=False)
-        self.assert_fails(result, "t.csv:2: key 'a%2Fb'", "0 rows were written")
+        written = [key for key in records(name) if key != "025"]
+        self.assert_fails(result, "t.csv:27: key '025'", f" {len(written)} rows were written (lines 2 to 26")
+        self.assertEqual(written[:25], [f"{n:03}" for n in range(25)])
+        result = run_import(name, save("sku,name\n025,x\n"), check=False)
+        self.assert_fails(result, "t.csv:2: key '025'", "0 rows were written")
 
     def test_batches_shrink_to_fit_a_fields_namespace(self):
         rows = {f"{n:03}": {"sku": f"{n:03}", "a": "1", "b": "2"} for n in range(300)}
@@ -275,7 +277,9 @@ class ImportWrites(ImportCase):
         self.assertEqual(counters(copy), {"001": 40, "002": 8, "003": 0})
         file = save("sku,name,stock\n001,Tea,-2\n002,Jam,2.5\n")
         self.assert_fails(run_import(name, file, check=False), "--value")
-        self.assert_fails(run_import(name, file, "--value=stock", check=False), "whole number", "1 row was written")
+        self.assert_fails(run_import(name, file, "--value=stock", check=False), "whole number", "0 rows were written")
+        self.assertEqual(counters(name)["001"], 40)
+        run_import(name, save("sku,name,stock\n001,Tea,-2\n"), "--value=stock")
         self.assertEqual(counters(name)["001"], -2)
 
     def test_an_export_of_all_sites_is_restored_to_each_site(self):
