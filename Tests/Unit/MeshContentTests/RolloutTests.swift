@@ -52,6 +52,26 @@ import Testing
         #expect(effects.contains(.download(channel.release(4, manifest: files(4)), base: files(4))))
     }
 
+    @Test func `reports what a failed download has stored, also if its retry is refused`() {
+        var rollout = restarted(stored: [4])
+        var release: Release = channel.release(6, manifest: files(6))
+        release.totalBytes = 1000
+        _ = rollout.step(.records([record(4), .release(channel.sign(release))]), at: time)
+        let full = RolloutInput.downloadFailed(channel: "menu", manifest: files(6), reason: "full")
+        _ = rollout.step(
+            .downloadProgress(channel: "menu", manifest: files(6), bytes: 600, stall: nil), at: time
+        )
+        _ = rollout.step(full, at: time)
+        #expect(rollout.channels["menu"]?.progress?.storedBytes == 600)
+        let later = RolloutTime(
+            monotonic: time.monotonic.advanced(by: .seconds(61)), local: time.local)
+        let retry: [RolloutEffect] = rollout.step(.tick(sitePeers: [], fleet: []), at: later)
+        #expect(retry.contains(.download(release, base: files(4))))
+        _ = rollout.step(full, at: later)
+        #expect(rollout.channels["menu"]?.progress?.phase == .failed)
+        #expect(rollout.channels["menu"]?.progress?.storedBytes == 600)
+    }
+
     @Test func `replaces a release signed under retired keys, even by a lower number`() {
         var rollout = restarted(stored: [2, 4])
         let effects = rollout.step(

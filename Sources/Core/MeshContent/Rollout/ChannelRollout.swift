@@ -52,6 +52,8 @@ package struct ChannelRollout: Sendable {
     private var target: Target?
     private var download: Download?
     private var failure: Failure?
+    /// The last failed download that had stored something. Its files stay for the retries.
+    private var interrupted: Download?
     private var offered: [Digest: Audience] = [:]
     private var isStarting = true
     private var upgrade: UpgradeGate.Verdict?
@@ -94,10 +96,14 @@ package struct ChannelRollout: Sendable {
         stored.insert(manifest)
         if download?.manifest == manifest { download = nil }
         if failure?.manifest == manifest { failure = nil }
+        if interrupted?.manifest == manifest { interrupted = nil }
     }
 
     mutating func fail(_ manifest: Digest, reason: String, at now: Instant) {
-        if download?.manifest == manifest { download = nil }
+        if let failed = download, failed.manifest == manifest {
+            if failed.bytes > 0 { interrupted = failed }
+            download = nil
+        }
         failure = Failure(
             manifest: manifest, reason: reason, retryAt: now.advanced(by: Self.retryDelay))
     }
@@ -331,6 +337,7 @@ package struct ChannelRollout: Sendable {
     private mutating func keep(_ manifests: Set<Digest>, keepsPartial: Bool) -> RolloutEffect {
         let dropped = stored.union(catalog.releases.map(\.manifest)).subtracting(manifests)
         stored.formIntersection(manifests)
+        if !keepsPartial { interrupted = nil }
         offered = offered.filter { manifests.contains($0.key) }
         damage = damage.filter { manifests.contains($0.key) }
         var numbers = Set(catalog.releases.filter { manifests.contains($0.manifest) }.map(\.number))
@@ -366,7 +373,9 @@ package struct ChannelRollout: Sendable {
         if let active, let servingProblem { return status(active, .failed, reason: servingProblem) }
         if let failure {
             let number = target?.release.number ?? active ?? latest.number
-            return status(number, .failed, reason: failure.reason)
+            let bytes: UInt64? =
+                interrupted?.manifest == release(number)?.manifest ? interrupted?.bytes : nil
+            return status(number, .failed, bytes: bytes ?? 0, reason: failure.reason)
         }
         if let release = target?.release {
             guard let download, download.manifest == release.manifest else {

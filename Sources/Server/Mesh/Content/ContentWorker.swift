@@ -273,8 +273,10 @@ package struct ContentWorker {
     }
 
     private mutating func abort(_ manifest: Digest, _ reason: String) {
+        let bytes: UInt64 = exchange.progress(manifest)?.bytes ?? 0
         suspend(manifest)
         guard let channel = release(with: manifest)?.channel else { return }
+        submit(.downloadProgress(channel: channel, manifest: manifest, bytes: bytes, stall: nil))
         submit(.downloadFailed(channel: channel, manifest: manifest, reason: reason))
     }
 
