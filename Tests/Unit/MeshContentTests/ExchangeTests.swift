@@ -370,6 +370,29 @@ final class ContentWorld {
         #expect(world.servers[2].store.chunks[manifest] == world.servers[1].store.chunks[manifest])
     }
 
+    @Test func `blame nobody for a wrong manifest whose parts came from two peers`() throws {
+        let world = try ContentWorld()
+        for _ in 0..<3 { _ = world.add("s1") }
+        var files: [String: [UInt8]] = [:]
+        for number in 0..<1500 { files[String(repeating: "a", count: 100) + "\(number)"] = [] }
+        let manifest: Digest = try world.servers[1].store.publish(files)
+        let bytes: [UInt8] = try #require(world.servers[1].store.manifests[manifest])
+        try #require(bytes.count > ContentSeeder.manifestPartBytes)
+        // Server 0 is asked first. It has only the first part, and that is wrong.
+        world.servers[0].store.manifests[manifest] = [UInt8](
+            repeating: 0, count: ContentSeeder.manifestPartBytes)
+        for server in 0...1 {
+            world.offer(server, manifest)
+            world.link(server, 2)
+        }
+        world.run()
+        world.download(2, manifest)
+        world.run()
+        #expect(world.servers[2].exchange.counters[.manifestWrong] == 1)
+        #expect(world.rejections.isEmpty)
+        #expect(world.servers[2].store.manifests[manifest] == bytes)
+    }
+
     @Test func `refuse requests from outside a release's audience`() throws {
         let world = try ContentWorld()
         let centre = world.add("hq", central: true)

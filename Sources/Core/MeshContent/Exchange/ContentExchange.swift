@@ -335,6 +335,13 @@ package struct ContentExchange: Sendable {
         else {
             return markUnavailable([PeerInventory.manifestIndex], of: manifest, on: link, now: now)
         }
+        if offset == 0 { download.manifestSenders = [] }
+        download.manifestSenders.insert(link)
+        let hasOneSender: Bool = download.manifestSenders.count == 1
+        guard hasOneSender || !download.needsOneSender else {
+            download.manifestBytes = []
+            return
+        }
         download.manifestBytes += part
         guard download.manifestBytes.count == download.manifestByteCount else { return }
         if Manifest.id(ofManifest: download.manifestBytes) == manifest {
@@ -348,6 +355,8 @@ package struct ContentExchange: Sendable {
         } else {
             counters.add(.manifestWrong)
             download.manifestBytes = []
+            download.needsOneSender = true
+            guard hasOneSender else { return }
             reject("the manifest \(manifest) does not match its hash", of: manifest, from: link)
         }
     }

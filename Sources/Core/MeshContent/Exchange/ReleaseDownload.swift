@@ -25,6 +25,10 @@ struct ReleaseDownload {
     var deltas: DeltaQueue = DeltaQueue()
     /// Whether a patch has supplied any of `manifestBytes`.
     var isManifestPatched: Bool = false
+    /// The links that have supplied `manifestBytes`.
+    var manifestSenders: Set<UInt64> = []
+    /// After a wrong manifest, one link must supply all parts, so that the fault can be attributed.
+    var needsOneSender: Bool = false
     var unannounced: [Int] = []
     var storedBytes: UInt64 = 0
 
