@@ -196,8 +196,13 @@ class SourceBench:
                 assert time.monotonic() < deadline, f"row {row} never cost {cents}"
                 time.sleep(pause)
 
+        def see_end(cents: int) -> None:
+            """The bridge's last four requests, of 500 rows each, can end in any order."""
+            for row in range(self.rows, max(1, self.rows - 2000), -250):
+                see(row, cents, 0.01)
+
         self.fill()
-        snapshot = timed(start) + timed(partial(see, self.rows, 0, 0.01))
+        snapshot = timed(start) + timed(partial(see_end, 0))
         lags = []
         for cents in range(1, PROBES + 1):
             self.origin.run(f"UPDATE products SET cents = {cents} WHERE id = 1")
@@ -206,7 +211,7 @@ class SourceBench:
         self.origin.run("BEGIN; UPDATE products SET cents = -1; UPDATE products SET cents = -2 WHERE id = 1; COMMIT")
         return {
             "snapshot_per_s": self.rows / snapshot,
-            "update_per_s": self.rows / timed(partial(see, 1, -2, 0.01)),
+            "update_per_s": self.rows / (timed(partial(see, 1, -2, 0.01)) + timed(partial(see_end, -1))),
             "median_lag_ms": 1000 * statistics.median(lags),
         }
 

@@ -141,8 +141,7 @@ extension NodeClient {
     public func batch(_ batch: BatchRequest, options: WriteOptions) async throws -> WriteView {
         try await write(
             "POST", "/v1/batch" + Path.site(options.site),
-            body: Array(try MeshJSON.encode(batch.withUnquotedTags)), type: "application/json",
-            options: options)
+            body: try batch.withUnquotedTags.encoded(), type: "application/json", options: options)
     }
 
     /// Writes a batch that is already encoded. It returns once that is durable, without results.

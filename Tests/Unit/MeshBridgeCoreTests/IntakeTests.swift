@@ -7,17 +7,20 @@ import Testing
 /// as a dead letter. After ten dead letters in a row it pauses. The tests play the caller's part.
 @Suite struct IntakeTests {
     /// Returns a queue of messages whose topics are their keys. Those ending in `?` are refused.
-    private func makeQueue(_ topics: [String], concurrency: Int = 1, batches: Bool = false)
-        -> IntakeQueue
-    {
-        var intake = IntakeQueue(
-            plan: RequestPlan(concurrency: concurrency, batchesWrites: batches))
+    private func makeQueue(_ topics: [String], batches: Bool = false) -> IntakeQueue {
+        var intake = IntakeQueue(holdsRows: batches)
         let messages = topics.enumerated().map { Message(topic: $1, body: Array("\($0)".utf8)) }
         intake.load(messages) { message throws(BridgeError) in
             if message.topic.hasSuffix("?") { throw BridgeError("unmapped") }
             return MappedWrite(namespace: "n", site: nil, key: message.topic, effect: .delete)
         }
         return intake
+    }
+
+    /// The positions of the writes that may share a request.
+    private func groups(_ intake: inout IntakeQueue) -> [[Int]] {
+        guard case .write(let groups)? = intake.next() else { return [] }
+        return groups.map { $0.map(\.position) }
     }
 
     /// Stores dead letters until the queue pauses or is empty, and returns their number.
@@ -30,22 +33,25 @@ import Testing
         return count
     }
 
-    @Test(arguments: [1, 3])
-    func `each key's messages become durable once and in order`(concurrency: Int) {
+    @Test(arguments: [false, true])
+    func `each key's messages become durable once and in order`(isConcurrent: Bool) {
         let topics = ["a", "b", "a", "c", "b", "a", "c", "b"]
         // Try every subset of refused messages, as a bit mask. A message's body is its position.
         for refused in 0..<(1 << topics.count) {
-            var (intake, durable) = (makeQueue(topics, concurrency: concurrency), [Int]())
+            var (intake, durable) = (makeQueue(topics), [Int]())
             while let step = intake.next() {
                 switch step {
-                case .write(let queues):
-                    for queue in queues.reversed() {
-                        for (position, _) in queue.joined() {
-                            let isRefused = refused & (1 << position) != 0
-                            intake.record(isRefused ? .refused("no") : .written, at: position)
-                            if isRefused { break }
-                            durable.append(position)
+                case .write(let groups):
+                    #expect(groups.allSatisfy { $0.count == 1 })
+                    // After a refusal, only the requests of other keys can still be in flight.
+                    var stopped: Set<String> = []
+                    for (position, write) in groups.joined() {
+                        if isConcurrent ? stopped.contains(write.key) : !stopped.isEmpty {
+                            continue
                         }
+                        let isRefused = refused & (1 << position) != 0
+                        intake.record(isRefused ? .refused("no") : .written, at: position)
+                        if isRefused { stopped.insert(write.key) } else { durable.append(position) }
                     }
                 case .storeLetter(let message, _):
                     durable.append(Int(String(decoding: message.body ?? [], as: UTF8.self)) ?? -1)
@@ -78,11 +84,23 @@ import Testing
         #expect(count == 40)
     }
 
-    @Test func `rows are batched into requests past a refused row`() {
-        var intake = makeQueue((0..<2500).map { "k\($0)" } + ["a?", "b"], batches: true)
-        var sizes: [Int] = []
-        if case .write(let queues)? = intake.next() { sizes = queues.joined().map(\.count) }
-        #expect(sizes == [1000, 1000, 501])
+    @Test func `rows are grouped past a refused row`() {
+        var intake = makeQueue(["a", "b", "c?", "d"], batches: true)
+        let positions: [[Int]] = groups(&intake)
+        #expect(positions == [[0, 1, 3]])
+    }
+
+    @Test func `the rows of a failed request are retried together, and with no others`() {
+        var intake = makeQueue((0..<9).map { "k\($0)" }, batches: true)
+        intake.recordFailure(at: [0, 1, 2])
+        intake.record(.written, at: 3)
+        intake.recordFailure(at: [4, 5])
+        let first: [[Int]] = groups(&intake)
+        #expect(first == [[0, 1, 2], [4, 5], [6, 7, 8]])
+        // The retry is refused and halved, and its first half fails.
+        intake.recordFailure(at: [0])
+        let second: [[Int]] = groups(&intake)
+        #expect(second == [[0], [1, 2], [4, 5], [6, 7, 8]])
     }
 
     @Test func `refused, skipped and omitted rows never pause a source`() {

@@ -43,6 +43,26 @@ struct HTTPMessageTests {
         #expect(writer.bytes == Array(try MeshJSON.encode(written)))
     }
 
+    @Test("A batch's own encoding matches its Codable encoding", arguments: texts)
+    func batchMatchesEncoder(text: String) throws {
+        var write = BatchWrite(
+            op: "put", namespace: text, key: text, contentType: text, text: text, base64: "AP+/",
+            by: .min, floor: 0, ifMatch: text, ifAbsent: false)
+        write.value = .object(["zipCode": .array([.number(0.5), .null]), "a": .string(text)])
+        write.holder = text
+        write.rights = .max
+        write.ttl = text
+        write.series = text
+        // A member that is added to the type must be set above, and so be encoded too.
+        #expect(Mirror(reflecting: write).children.allSatisfy { "\($0.value)" != "nil" })
+        let writes: [BatchWrite] = [write, BatchWrite(op: "delete", key: text)]
+        for batch in [
+            BatchRequest(namespace: text, site: text, writes: writes), BatchRequest(writes: []),
+        ] {
+            #expect(try batch.encoded() == Array(try MeshJSON.encode(batch)))
+        }
+    }
+
     @Test func `writes and parses each character at each offset of a block`() throws {
         for code in UInt8.min...UInt8.max {
             for offset in 0...17 {

@@ -189,7 +189,7 @@ package struct SourceSettings: Sendable {
     package fileprivate(set) var mapping: Mapping
     /// The durability that a write needs before its message is acknowledged.
     package let ack: String?
-    /// How many keys are written concurrently.
+    /// The most requests in flight.
     package let concurrency: Int
 
     init(_ section: inout Section, name: String, stateNamespace: String) throws {
@@ -205,7 +205,9 @@ package struct SourceSettings: Sendable {
             }
             return text
         }
-        concurrency = try section.integer("concurrency", in: 1...16, default: 1)
+        // A broker's messages have an order across keys, whereas a table's rows have none.
+        concurrency = try section.integer(
+            "concurrency", in: 1...16, default: type == "postgres" ? 4 : 1)
     }
 }
 

@@ -9,10 +9,11 @@
 /// and the table keeps them all. Refused rows are therefore only collected in `refusedRows`.
 package struct IntakeQueue: Sendable {
     package typealias Refusal = (message: Message, reason: String)
+    package typealias Pending = (position: Int, write: MappedWrite)
 
     package enum Step: Sendable {
-        /// Send the queues concurrently. A broker's queue stops at its first refused write.
-        case write(queues: [[RequestPlan.Request]])
+        /// Only the writes of one group may share a request. A broker's stop at the first refusal.
+        case write(groups: [[Pending]])
         case storeLetter(Message, reason: String)
         /// Without a delay, only an operator ends the pause.
         case pause(reason: String, delay: Duration?)
@@ -32,18 +33,25 @@ package struct IntakeQueue: Sendable {
         /// Nil if the mapping refuses the message.
         let write: MappedWrite?
         var outcome: Outcome?
+        /// The number of the last failed request that contained the write.
+        var failedRequest: Int?
     }
 
-    private let plan: RequestPlan
+    private enum Group: Hashable {
+        case single(position: Int)
+        case retry(request: Int)
+        case scope(namespace: String, site: String?)
+    }
+
+    private let holdsRows: Bool
+    private var failedRequestCount: Int = 0
     private var items: ArraySlice<Item> = []
     private var streak = RefusalStreak()
     /// Nil until the blocking message has caused a pause, and that pause has ended.
     private var pauseEndedBy: WakeReason?
     package private(set) var refusedRows: [Refusal] = []
 
-    private var holdsRows: Bool { plan.batchesWrites }
-
-    package init(plan: RequestPlan) { self.plan = plan }
+    package init(holdsRows: Bool) { self.holdsRows = holdsRows }
 
     /// The oldest message that is not durable.
     package var blocking: Message? { items.first?.message }
@@ -69,9 +77,7 @@ package struct IntakeQueue: Sendable {
     /// Returns the caller's next step, or nil once every message is durable.
     package mutating func next() -> Step? {
         guard let first = items.first else { return nil }
-        guard case .refused(let reason) = first.outcome else {
-            return .write(queues: plan.queues(for: pending))
-        }
+        guard case .refused(let reason) = first.outcome else { return .write(groups: groups) }
         let isTruncated = first.message.byteCount > (first.message.body?.count ?? 0)
         if isTruncated, pauseEndedBy != .skipped {
             return .pause(
@@ -92,10 +98,17 @@ package struct IntakeQueue: Sendable {
         dropSettled()
     }
 
+    /// Keeps the writes of a failed request together. Their retry is then the same request, which
+    /// the server applies once, even if the first attempt arrives after a later change of a key.
+    package mutating func recordFailure(at positions: [Int]) {
+        failedRequestCount += 1
+        for position in positions { items[position].failedRequest = failedRequestCount }
+    }
+
     /// Gives up the pending writes of rows that match, and returns whether there were any.
     @discardableResult
     package mutating func omit(where isOmitted: (MappedWrite) -> Bool) -> Bool {
-        let matches: RequestPlan.Request = pending.filter { isOmitted($0.write) }
+        let matches: [Pending] = pending.filter { isOmitted($0.write) }
         for match in matches { record(.omitted, at: match.position) }
         return !matches.isEmpty
     }
@@ -124,13 +137,32 @@ package struct IntakeQueue: Sendable {
     }
 
     /// The writes that can be sent now.
-    package var pending: RequestPlan.Request {
-        var writes: RequestPlan.Request = []
+    package var pending: [Pending] {
+        var writes: [Pending] = []
         for (position, item) in zip(items.indices, items) where !isSettled(item) {
             guard item.outcome == nil, let write = item.write else { break }
             writes.append((position, write))
         }
         return writes
+    }
+
+    private var groups: [[Pending]] {
+        Dictionary(grouping: pending) { group(of: $0) }.values
+            .sorted { $0[0].position < $1[0].position }
+    }
+
+    private func group(of member: Pending) -> Group {
+        // An idempotency key covers a whole request, and a broker redelivers in other groups.
+        guard holdsRows else { return .single(position: member.position) }
+        switch member.write.effect {
+        // An increment needs its own idempotency key, and a patch uses another endpoint.
+        case .increment, .patch: return .single(position: member.position)
+        case .put, .delete:
+            if let request = items[member.position].failedRequest {
+                return .retry(request: request)
+            }
+            return .scope(namespace: member.write.namespace, site: member.write.site)
+        }
     }
 
     private func isSettled(_ item: Item) -> Bool {

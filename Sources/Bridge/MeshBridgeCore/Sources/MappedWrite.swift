@@ -24,6 +24,14 @@ package struct MappedWrite: Equatable, Sendable {
         (self.effect, self.messageID) = (effect, messageID)
     }
 
+    /// The size of the key and the value.
+    package var byteCount: Int {
+        switch effect {
+        case .put(let body, _), .patch(let body): key.utf8.count + body.count
+        case .increment, .delete: key.utf8.count
+        }
+    }
+
     /// A key that is equal for every redelivery of the message, or nil if there is none.
     ///
     /// A log entry is identified by its content. Any other write needs the message's id, because a

@@ -187,7 +187,11 @@ actor PostgresSource: RowSource {
             try await database.dropSlotIfUnused()
             return Self.working
         }
-        if let received = try snapshot.next() { return received }
+        if let received = try snapshot.next() {
+            // The next rows are read while these are written. No position is stored before the end.
+            Task { if case .snapshot(let current) = self.phase { current.readAhead() } }
+            return received
+        }
         phase = .idle
         try await database.detach(source.name)
         try await store(snapshot.position)

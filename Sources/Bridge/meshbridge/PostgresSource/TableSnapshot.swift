@@ -13,6 +13,8 @@ final class TableSnapshot {
     /// Nil after the last row.
     private var connection: ReplicationConnection?
     private var rowsRead: UInt64 = 0
+    /// What `readAhead` has read for the next call of `next`.
+    private var upcoming: Result<Received, any Error>?
     private(set) var matches: FilterMatches = .wholeTable
 
     /// - Parameter start: the result of a `WriterBarrier` for `mapper`.
@@ -79,7 +81,7 @@ final class TableSnapshot {
 
     /// Returns a warning if the mapping excluded every row, so that all records would be deleted.
     func massDeletionWarning(for mapping: Mapping) -> String? {
-        guard !isReading, inventory.hadRecords else { return nil }
+        guard !isReading, upcoming == nil, inventory.hadRecords else { return nil }
         return matches.warning(for: mapping).map { "the old records are kept, because \($0)" }
     }
 
@@ -90,7 +92,17 @@ final class TableSnapshot {
 
     /// Returns changed rows, then the removals of records without a row, and then nil.
     func next() throws -> Received? {
+        if let upcoming = upcoming.take() { return try upcoming.get() }
         guard let connection else { return try nextRemovals() }
+        return try nextRows(from: connection)
+    }
+
+    func readAhead() {
+        guard upcoming == nil, let connection else { return }
+        upcoming = Result { try nextRows(from: connection) }
+    }
+
+    private func nextRows(from connection: ReplicationConnection) throws -> Received {
         let deadline = ContinuousClock.now + .seconds(1)
         var batch = RowBatch()
         while !batch.isFull, .now < deadline {

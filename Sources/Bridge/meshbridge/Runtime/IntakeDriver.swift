@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import MeshBridgeCore
+import MeshClient
 
 /// Performs the I/O for an `IntakeQueue`: it writes a source's messages to the mesh or stores them
 /// as dead letters. It retries failed writes without reconnecting to the broker.
@@ -21,10 +22,10 @@ struct IntakeDriver {
     private let monitor: Monitor
 
     init(
-        plan: RequestPlan, mapper: MessageMapper, writer: MessageWriter,
-        letters: DeadLetters<Message>, rows: RowLedger?, monitor: Monitor
+        mapper: MessageMapper, writer: MessageWriter, letters: DeadLetters<Message>,
+        rows: RowLedger?, monitor: Monitor
     ) {
-        intake = IntakeQueue(plan: plan)
+        intake = IntakeQueue(holdsRows: mapper.readsRows)
         self.rows = rows
         (self.mapper, self.writer, self.letters, self.monitor) = (mapper, writer, letters, monitor)
     }
@@ -55,8 +56,8 @@ struct IntakeDriver {
         while let step = intake.next() {
             try await waitForOperator(connection)
             switch step {
-            case .write(let queues):
-                guard let error = try await write(queues, batchID: batchID, connection: connection)
+            case .write(let groups):
+                guard let error = try await write(groups, batchID: batchID, connection: connection)
                 else { continue }
                 let pending: [MappedWrite] = intake.pending.map(\.write)
                 try await retrying(connection) {
@@ -89,24 +90,30 @@ struct IntakeDriver {
         }
     }
 
-    /// Sends the queues concurrently, and returns the first error, if any.
+    /// Returns the error of the first request that failed, if any.
     private mutating func write(
-        _ queues: [[RequestPlan.Request]], batchID: String, connection: SourceConnection
+        _ groups: [[IntakeQueue.Pending]], batchID: String, connection: SourceConnection
     ) async throws -> (any Error)? {
-        let reports = await withTaskGroup(of: MessageWriter.Report.self) { [writer] group in
-            for queue in queues {
-                group.addTask { await writer.write(queue: queue, batchID: batchID) }
-            }
-            var reports: [MessageWriter.Report] = []
-            for await report in group { reports.append(report) }
-            return reports
+        let responses: [MessageWriter.Sender.Response] = await writer.write(
+            groups, batchID: batchID)
+        let records: [RecordAddress] = responses.flatMap { response -> [RecordAddress] in
+            guard case .written = response.outcome else { return [] }
+            return response.rows.map { mapper.address(of: $0.write) }
         }
-        let records = reports.flatMap(\.written).map { mapper.address(of: $0) }
         try await retrying(connection) { try await letters.supersede(records) }
-        for (position, outcome) in reports.flatMap(\.outcomes) {
-            intake.record(outcome, at: position)
+        var failure: (any Error)?
+        for response in responses {
+            let positions: [Int] = response.rows.map(\.position)
+            switch response.outcome {
+            case .written: for position in positions { intake.record(.written, at: position) }
+            case .refused(let reason):
+                for position in positions { intake.record(.refused("\(reason)"), at: position) }
+            case .failed(let error):
+                intake.recordFailure(at: positions)
+                failure = failure ?? error
+            }
         }
-        return reports.compactMap(\.failure).first
+        return failure
     }
 
     /// Returns whether the batch had pending rows for an unavailable shard.

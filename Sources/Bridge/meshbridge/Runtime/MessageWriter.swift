@@ -5,11 +5,10 @@ import MeshClient
 
 /// Writes to the mesh for a source (an inbound connector). It tries once; the caller retries.
 struct MessageWriter: Sendable {
-    struct Report: Sendable {
-        var outcomes: [(position: Int, outcome: IntakeQueue.Outcome)] = []
-        var written: [MappedWrite] = []
-        var failure: (any Error)?
-    }
+    typealias Sender = BatchSender<IntakeQueue.Pending, Void>
+
+    /// A batch of a table's rows makes four such requests.
+    private static let writesMax: Int = RowBatch.countMax / 4
 
     let mesh: MeshSession
     let monitor: Monitor
@@ -17,6 +16,7 @@ struct MessageWriter: Sendable {
     let source: String
     let origin: String
     let ack: String?
+    let concurrency: Int
     /// Unchanged rows are skipped, but a broker's message is an event even if it repeats a value.
     let writesRows: Bool
 
@@ -26,43 +26,39 @@ struct MessageWriter: Sendable {
         return try await mesh.mergeKind(of: write.namespace)
     }
 
-    /// Sends requests in order, until one fails or a broker's message is refused.
+    /// Sends writes until a request fails or a broker's message is refused. None is in flight when
+    /// this returns.
     ///
     /// - Parameter batchID: the prefix of idempotency keys, which must be the same for retries.
-    func write(queue: [RequestPlan.Request], batchID: String) async -> Report {
-        var (report, stack) = (Report(), queue.reversed().map { $0[...] })
-        var consecutiveRefusals: Int = 0
-        do {
-            while let request = stack.popLast(), let first = request.first {
-                // Within a run of refused rows, halving would send each of them ten times.
-                if consecutiveRefusals > 1, request.count > 1 {
-                    stack += [request.dropFirst(), request.prefix(1)]
-                    continue
-                }
-                let writes = request.map(\.write)
-                let requestKey = "\(batchID)/\(first.position)/\(request.count)"
-                let reason: String? = try await writeOrRefusal(writes, fallbackKey: requestKey)
-                monitor.noteProgress()
-                guard let reason else {
-                    report.outcomes += request.map { ($0.position, .written) }
-                    report.written += writes
-                    consecutiveRefusals = 0
-                    continue
-                }
-                if request.count == 1 {
-                    report.outcomes.append((first.position, .refused(reason)))
-                    consecutiveRefusals += 1
-                    if writesRows { continue }
-                    break
-                }
-                // Halving isolates a refused write, and also fits a request to the server's limits.
-                stack += [request.dropFirst(request.count / 2), request.prefix(request.count / 2)]
+    func write(_ groups: [[IntakeQueue.Pending]], batchID: String) async -> [Sender.Response] {
+        var sender = Sender(
+            rowsMax: Self.writesMax, inFlightMax: concurrency, stopsAtRefusal: !writesRows
+        ) { await self.outcome(of: $0, batchID: batchID) }
+        for group in groups where !sender.isStopped {
+            for member in group {
+                // A table's batch has one write for each record, although sites may share a key.
+                let keyHash: Int = writesRows ? member.position : member.write.key.hashValue
+                await sender.add(member, keyHash: keyHash, byteCount: member.write.byteCount)
             }
+            await sender.flush()
+        }
+        await sender.finish()
+        return sender.takeResponses()
+    }
+
+    private func outcome(of request: ArraySlice<IntakeQueue.Pending>, batchID: String) async
+        -> Sender.Outcome
+    {
+        let key: String = "\(batchID)/\(request.first?.position ?? 0)/\(request.count)"
+        do {
+            let reason: String? = try await writeOrRefusal(request.map(\.write), fallbackKey: key)
+            monitor.noteProgress()
+            if let reason { return .refused(BridgeError(reason)) }
+            return .written(())
         } catch {
             fence.observe(error)
-            report.failure = error
+            return .failed(error)
         }
-        return report
     }
 
     /// Makes writes to one scope durable and returns nil, or returns why the mesh refuses them.

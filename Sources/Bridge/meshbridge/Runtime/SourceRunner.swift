@@ -39,9 +39,8 @@ struct SourceRunner: Sendable {
         let writer = MessageWriter(
             mesh: mesh, monitor: monitor, fence: fence, source: settings.name,
             origin: mapper.identity.origin(of: settings.name),
-            ack: settings.ack, writesRows: mapper.readsRows)
+            ack: settings.ack, concurrency: settings.concurrency, writesRows: mapper.readsRows)
         var driver = IntakeDriver(
-            plan: RequestPlan(concurrency: settings.concurrency, batchesWrites: mapper.readsRows),
             mapper: mapper, writer: writer, letters: letters, rows: rows, monitor: monitor)
         try await monitor.retrying {
             try await mesh.requireWriteAccess(for: settings.mapping)

@@ -6,54 +6,18 @@ import MeshCore
 import MeshCrypto
 import MeshTable
 
-/// Rows that are sent together. They all go to one site.
-struct RowBatch: Sendable {
-    /// Leaves a margin below the server's limit of 960 KiB for a batch.
-    private static let byteCountMax = 800 << 10
-    /// The most that a record adds to its key and value, unless it has many writers.
-    private static let overhead = 256
-
+/// A record on its way to the server.
+struct ImportRow: Sendable {
+    /// How many rows were sent before it.
+    let number: Int
     let site: String?
-    private(set) var records: [ImportRecord] = []
-    /// Hashes of the keys. A collision only delays a batch.
-    private(set) var keys: Set<Int> = []
-    private var byteCount = 0
-
-    init(site: String?) { self.site = site }
-
-    func hasCapacity(for record: ImportRecord) -> Bool {
-        records.isEmpty || byteCount + Self.size(of: record) <= Self.byteCountMax
-    }
-
-    mutating func append(_ record: ImportRecord) {
-        byteCount += Self.size(of: record)
-        var hasher = Hasher()
-        record.key.withUnsafeBytes { hasher.combine(bytes: $0) }
-        keys.insert(hasher.finalize())
-        records.append(record)
-    }
-
-    static func size(of record: ImportRecord) -> Int {
-        switch record.value {
-        case .json(let bytes), .exported(let bytes): record.key.count + bytes.count + overhead
-        case .count: record.key.count + overhead
-        }
-    }
+    let record: ImportRecord
 }
 
-/// The result of sending a batch. The written rows are always a prefix of the batch.
-struct BatchOutcome: Sendable {
-    var written = 0
-    /// These leave out the rows of which the server reported nothing.
-    var counts: WriteCounts = WriteCounts()
-    /// Rows that were sent, but may or may not have been written.
-    var unconfirmed = 0
-    var failure: Failure?
-}
-
-/// Writes one batch. If the server rejects a row, the rows before it are still written.
+/// Makes the requests of an import.
 struct BatchWriter: Sendable {
-    private typealias Rows = ArraySlice<ImportRecord>
+    typealias Sender = BatchSender<ImportRow, WriteCounts>
+    typealias Rows = [ImportRecord]
 
     let client: NodeClient
     let namespace: String
@@ -61,31 +25,23 @@ struct BatchWriter: Sendable {
     /// Whether the server only checks the rows. They count as written if it would accept them.
     let isDryRun: Bool
     let skipsUnchanged: Bool
+    /// Identifies the file and its key columns. It is nil if no idempotency keys are needed.
+    let fingerprint: String?
 
-    func write(_ batch: RowBatch, idempotencyKey: String?) async -> BatchOutcome {
-        var outcome = BatchOutcome()
-        // A rejected batch is halved until it fits or only the row at fault is left.
-        var (rest, size) = (batch.records[...], batch.records.count)
-        while !rest.isEmpty {
-            let rows = rest.prefix(size)
-            do {
-                let key = rows.count == batch.records.count ? idempotencyKey : nil
-                outcome.counts.add(try await write(rows, at: batch.site, idempotencyKey: key))
-                outcome.written += rows.count
-                rest = rest.dropFirst(rows.count)
-            } catch let problem as Problem
-                where (problem.mayBeAboutOneRow || problem.isAddOnlyRefusal) && rows.count > 1
-            {
-                size = rows.count / 2
-            } catch {
-                let status = (error as? Problem)?.status ?? 500
-                // A server error leaves the outcome unknown, except 507 (Insufficient Storage).
-                if status >= 500, status != 507 { outcome.unconfirmed = rows.count }
-                outcome.failure = failure(error, rows: rows)
-                break
-            }
+    /// - Parameter rows: all go to one site.
+    func write(_ rows: ArraySlice<ImportRow>) async -> Sender.Outcome {
+        guard let first = rows.first else { return .written(WriteCounts()) }
+        let key: String? = fingerprint.map {
+            let text: String =
+                "\(namespace) \(first.site ?? "") \($0) \(first.number) \(rows.count) "
+            return "import-\(Blake2b.hash(Array(text.utf8)).description.prefix(32))"
         }
-        return outcome
+        do {
+            return .written(
+                try await write(rows.map(\.record), at: first.site, idempotencyKey: key))
+        } catch let problem as Problem where problem.mayBeAboutOneRow || problem.isAddOnlyRefusal {
+            return .refused(problem)
+        } catch { return .failed(error) }
     }
 
     /// Predicts whether a row that repeats an earlier row's key would be refused. That happens in
@@ -126,8 +82,7 @@ struct BatchWriter: Sendable {
                 }
                 if stored.map({ row.value.body == $0.body }) != true { missing.append(row) }
             }
-            var counts: WriteCounts = try await send(
-                puts(missing[...]), to: site, idempotencyKey: nil)
+            var counts: WriteCounts = try await send(puts(missing), to: site, idempotencyKey: nil)
             counts.unchanged += rows.count - missing.count
             return counts
         }
@@ -168,7 +123,7 @@ struct BatchWriter: Sendable {
 
     private func puts(_ rows: Rows) -> [UInt8] {
         var writes: [UInt8] = []
-        writes.reserveCapacity(rows.reduce(0) { $0 + RowBatch.size(of: $1) })
+        writes.reserveCapacity(rows.reduce(0) { $0 + $1.byteCount + 32 })
         for row in rows {
             begin("put", of: row, in: &writes)
             if case .json(let json) = row.value {
@@ -227,7 +182,7 @@ struct BatchWriter: Sendable {
         } catch let problem as Problem where problem.code == "not_found" { return nil }
     }
 
-    private func failure(_ error: any Error, rows: Rows) -> Failure {
+    func failure(_ error: any Error, rows: Rows) -> Failure {
         guard let problem = error as? Problem, let first = rows.first, let last = rows.last else {
             return Failure(of: error) ?? Failure("\(error)")
         }
@@ -239,6 +194,23 @@ struct BatchWriter: Sendable {
             return Failure(name("lines \(first.line) to \(last.line): \(detail)"))
         }
         return Failure(name("key \(first.key[...].quoted): \(detail)", line: first.line))
+    }
+}
+
+extension ImportRecord {
+    /// The size of the key and the value.
+    var byteCount: Int {
+        switch value {
+        case .json(let bytes), .exported(let bytes): key.count + bytes.count
+        case .count: key.count
+        }
+    }
+
+    /// Hashes the key in one call, whereas `Array` would hash it byte by byte.
+    var keyHash: Int {
+        var hasher = Hasher()
+        key.withUnsafeBytes { hasher.combine(bytes: $0) }
+        return hasher.finalize()
     }
 }
 

@@ -181,19 +181,25 @@ struct Import: AsyncParsableCommand {
         return repeats
     }
 
-    private func sender(for source: ImportSource, writer: BatchWriter, merge: String?) throws
-        -> BatchSender
+    private func writer(for source: ImportSource, client: NodeClient, merge: String?) throws
+        -> BatchWriter
     {
         // Only a log needs idempotency keys: elsewhere, writing a row twice does no harm.
-        let fingerprint = merge ?? "log" == "log" ? try source.fingerprint() : nil
+        let hash = merge ?? "log" == "log" ? try source.fingerprint() : nil
+        return BatchWriter(
+            client: client, namespace: namespace, name: name, isDryRun: dryRun,
+            skipsUnchanged: !rewrite,
+            fingerprint: hash.map { "\(keyColumns.joined(separator: "+")) \($0)" })
+    }
+
+    private func sender(for source: ImportSource, writer: BatchWriter, merge: String?)
+        -> BatchWriter.Sender
+    {
         // A batch holds 1,024 records. With `fields`, a row takes one per column plus one more.
         let rowsMax = merge == "fields" ? source.columnCount.map { max(1, 1024 / ($0 + 1)) } : nil
-        return BatchSender(
-            writer,
-            batchSize: min(batch, rowsMax ?? batch),
-            keyMaterial: fingerprint.map { hash in
-                { "\(namespace) \($0 ?? "") \(keyColumns.joined(separator: "+")) \(hash)" }
-            })
+        return BatchWriter.Sender(
+            rowsMax: min(batch, rowsMax ?? batch), inFlightMax: 3, stopsAtRefusal: true
+        ) { await writer.write($0) }
     }
 
     /// Sends the scanned rows to the server, in the same batches for a dry run as for a real one.
@@ -201,15 +207,15 @@ struct Import: AsyncParsableCommand {
         _ source: ImportSource, _ scan: FileScan, repeats: KeyCount.Repeats, client: NodeClient,
         merge: String?
     ) async throws {
-        let writer = BatchWriter(
-            client: client, namespace: namespace, name: name, isDryRun: dryRun,
-            skipsUnchanged: !rewrite)
-        let sender: BatchSender = try sender(for: source, writer: writer, merge: merge)
+        let writer: BatchWriter = try writer(for: source, client: client, merge: merge)
+        var sender: BatchWriter.Sender = sender(for: source, writer: writer, merge: merge)
+        var tally = ImportTally()
+        var batchSite: String?
         let records: any RecordReader = try scan.cache ?? source.reopened()
         var progress = ImportProgress(dryRun ? "checked" : "written", size: scan.rowCount)
         var badRow: Failure?
         do {
-            for row in 0..<scan.rowCount where sender.failure == nil {
+            for row in 0..<scan.rowCount where !sender.isStopped {
                 // Exported records may have expired since the scan.
                 guard let record = try records.next() else { break }
                 let site: String? = site.isAll ? record.site : self.site.name
@@ -223,20 +229,25 @@ struct Import: AsyncParsableCommand {
                 {
                     throw refusal
                 }
-                if sender.isBatchComplete(before: record, site: site) {
-                    await sender.flush(nextSite: site)
-                    progress.show(rows: sender.writtenCount, done: sender.writtenCount)
+                if site != batchSite { await sender.flush() }
+                batchSite = site
+                await sender.add(
+                    ImportRow(number: row, site: site, record: record), keyHash: record.keyHash,
+                    byteCount: record.byteCount)
+                for response in sender.takeResponses() {
+                    tally.add(response, from: writer)
+                    progress.show(rows: tally.writtenCount, done: tally.writtenCount)
                 }
-                sender.add(record)
             }
         } catch { badRow = Failure(of: name.locating(error)) ?? Failure("\(error)") }
         await sender.finish()
+        for response in sender.takeResponses() { tally.add(response, from: writer) }
         progress.end()
-        if let failure = sender.failure ?? badRow {
+        if let failure = tally.failure ?? badRow {
             throw Failure(
-                failure.message + (dryRun ? "" : "\n\(sender.writtenSummary)"), code: failure.code)
+                failure.message + (dryRun ? "" : "\n\(tally.summary)"), code: failure.code)
         }
-        if !dryRun { report(sender.counts, of: sender.writtenCount) }
+        if !dryRun { report(tally.counts, of: tally.writtenCount) }
     }
 
     private func report(_ counts: WriteCounts, of rowCount: Int) {
