@@ -112,6 +112,21 @@ def test_an_upgrade_continues_each_table_from_its_own_position(mirror):
     mirror.assert_moved()
 
 
+def test_padded_keys_of_a_release_are_replaced(sandbox, mesh):
+    with logical_database(sandbox) as database:
+        mirror = Mirror(mesh, database, "a2088b0d")
+        mirror.sql("ALTER TABLE t3 ALTER id DROP DEFAULT, ALTER id TYPE char(4)")
+        mirror.sql("INSERT INTO t3 SELECT n, 1 FROM generate_series(1, 3000) n")
+        mirror.old.start()
+        eventually(lambda: mirror.old.logs[0].read_text().count("is complete") >= len(TABLES), "the snapshots")
+        assert mirror.centre.http("GET", "/v1/records/rows/t3/1%20%20%20").status == 200
+        assert mirror.old.stop() == 0
+        mirror.sql("DELETE FROM t3 WHERE id = '2'")
+        mirror.new.start()
+        mirror.assert_mirrored()
+        assert mirror.new.logs[0].read_text().count("taking a snapshot") == 1
+
+
 def test_each_version_stands_by_for_the_other_and_takes_over(mirror):
     mirror.new.start()
     await_state(mirror.new, "standby")

@@ -15,6 +15,7 @@ from harness import Sandbox, eventually, free_port, request
 from harness.brokers import NATS_SERVER, nats_accepts
 from harness.brokers.nats import Client
 from harness.brokers.servers import Daemon
+from harness.releases import from_debian13
 
 FSYNC = "sync_interval: always"
 
@@ -26,7 +27,7 @@ def nats_program() -> Path:
         return NATS_SERVER
     if "NATS_SERVER" in os.environ:
         raise RuntimeError(f"NATS_SERVER must name nats-server 2.10 or later, and {NATS_SERVER} does not")
-    return Path(subprocess.check_output([Path(__file__).with_name("fetch-nats")], text=True).strip())
+    return next(from_debian13("nats-server").glob("usr/*bin/nats-server"))
 
 
 def create_stream(port: int, name: str, **settings: object) -> Any:

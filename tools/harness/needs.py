@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from .brokers import CONDA_PREFIX
-from .releases import old_programs
+from .releases import from_debian13, old_programs
 from .sandbox import TOP
 
 
@@ -34,6 +34,9 @@ def install(paths: Sequence[Path], release: bool) -> None:
     if shutil.which("micromamba"):
         create = ["micromamba", "create", "-qy", "-p", str(CONDA_PREFIX), "--override-channels", "-c", "conda-forge"]
         _install_once(create, wanted("conda"), CONDA_PREFIX)
+    for table in tables:
+        if "debian13" in table:
+            from_debian13(*table["debian13"])
     for commit in wanted("commits"):
         old_programs(commit)
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The programs of earlier releases, and whether the tests run at the release level."""
+"""The programs of other releases, and whether the tests run at the release level."""
 
 import os
 import subprocess
@@ -17,3 +17,8 @@ def is_release_check() -> bool:
 def old_programs(commit: str) -> Path:
     """The first call downloads and compiles, so a commit that a test uses must be in Tests/needs.toml."""
     return Path(subprocess.check_output([TOP / "Tests/Compatibility/build-release", commit], text=True).strip())
+
+
+def from_debian13(*packages: str) -> Path:
+    """The root of the packages' files. The first call downloads, so a test must list them in Tests/needs.toml."""
+    return Path(subprocess.check_output([TOP / "tools/harness/fetch-debian13", *packages], text=True).strip())

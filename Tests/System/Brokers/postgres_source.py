@@ -50,6 +50,20 @@ class SourceFixture(suite.Fixture):
         self.sql(f"CREATE TABLE items (id int PRIMARY KEY, cents int {more})")
         self.sql(f"INSERT INTO items SELECT n, 100 FROM generate_series(1, {rows}) n")
 
+    def create_owner(self):
+        """Create the table, and a role named `self.name` that has just what a source needs."""
+        self.create()
+        self.sql(
+            f"""CREATE ROLE {self.name} LOGIN REPLICATION PASSWORD '{self.tls.password_file.read_text().strip()}';
+            GRANT CREATE ON DATABASE postgres TO {self.name}; GRANT USAGE ON SCHEMA {self.name} TO {self.name};
+            ALTER TABLE items OWNER TO {self.name}"""
+        )
+
+    def traces(self):
+        """The bridge's publications and slots."""
+        names = "SELECT pubname FROM pg_publication UNION ALL SELECT slot_name FROM pg_replication_slots"
+        return self.sql(f"SELECT * FROM ({names}) n WHERE starts_with(pubname, 'meshbridge_{self.name}_')")
+
     def configure(self, merge="register", audience="all", **settings):
         self.namespace(self.name, merge, audience)
         url = f"postgresql://localhost:{self.server.port}/postgres"

@@ -85,6 +85,28 @@ class CheckTests(SourceFixture, unittest.TestCase):
         self.sql("UPDATE items SET id = 2")
         self.assert_mirrors()
 
+    def test_a_source_that_cannot_take_its_snapshot_fails_the_check_and_never_runs(self):
+        self.create_owner()
+        self.configure(username=self.name)
+        self.assert_passes()
+        for restriction, cause in (
+            ("CONNECTION LIMIT 2", "too many connections"),
+            ("SET default_transaction_read_only = on", "read-only transaction"),
+        ):
+            if self.runner.logs:
+                self.runner.stop()
+            self.sql(f"ALTER ROLE {self.name} CONNECTION LIMIT 5; ALTER ROLE {self.name} {restriction}")
+            self.assertRegex(self.runner.check().stdout, f"failed  source in: .*{cause}")
+            self.runner.start()
+            eventually(lambda: self.runner.metric("failures_total", "in") >= 3, "three attempts")
+            self.assertIn(cause, self.log())
+            self.assertNotIn("in: running", self.log())
+            self.assertEqual(self.traces(), [])
+        self.sql(f"ALTER ROLE {self.name} RESET ALL")
+        self.assert_mirrors()
+        self.runner.wait_for("running", "in")
+        self.assert_passes()
+
     def test_the_advised_identity_suits_every_publication_and_source(self):
         self.create_tables("own", "listed", "filtered", "twice", "derived")
         self.sql(

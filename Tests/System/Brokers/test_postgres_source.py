@@ -2,6 +2,7 @@
 """The PostgreSQL source."""
 
 import json
+import os
 import re
 import shutil
 import signal
@@ -213,6 +214,33 @@ class PostgresSourceTests(SourceFixture, unittest.TestCase):
         self.await_snapshots(2)
         self.assert_mirrors()
         self.assertEqual(self.records(self.name, self.first), [])
+
+    def test_keys_lose_the_padding_of_a_char_column(self):
+        self.sql("CREATE TABLE items (id text PRIMARY KEY, cents int)")
+        self.sql("INSERT INTO items SELECT rpad(id, 6), 1 FROM unnest('{soup,tea,stew,coffee}'::text[]) id")
+        self.follow()
+        self.assertIn("soup  ", self.listing())
+        self.sql("ALTER TABLE items ALTER id TYPE char(6)")
+        self.await_snapshots(2)
+        self.assertEqual(set(self.listing()), {"soup", "tea", "stew", "coffee"})
+        self.sql("DELETE FROM items WHERE id = 'tea'; UPDATE items SET id = 'pie' WHERE id = 'stew'")
+        self.assert_mirrors()
+
+    @pytest.mark.release
+    def test_an_idle_source_runs_only_while_its_wal_sender_responds(self):
+        self.create()
+        self.follow()
+        sender = eventually(lambda: self.slot("active_pid"), "the stream")
+        replies = f"SELECT now() - backend_start > '25s' FROM pg_stat_replication WHERE pid = {sender}"
+        eventually(lambda: self.sql(replies) == [(True,)], "a long idle time", 60)
+        self.assertNotIn("retrying", self.log())
+        os.kill(sender, signal.SIGSTOP)
+        try:
+            self.runner.wait_for("retrying", "in")
+        finally:
+            os.kill(sender, signal.SIGCONT)
+        self.assertIn("WAL sender does not respond", self.log())
+        self.runner.wait_for("running", "in")
 
     def test_a_dropped_advanced_or_invalidated_slot_is_repaired(self):
         def invalidate():

@@ -49,23 +49,6 @@ EDGES = {
 }
 
 
-class Pooler(PgBouncer):
-    """Later lines of the configuration override earlier ones."""
-
-    more = ""
-
-    def command(self):
-        command = super().command()
-        with command[-1].open("a") as file:
-            print(self.more, file=file)
-        return command
-
-    def restart(self, *lines):
-        self.stop()
-        self.more = "\n".join(lines)
-        self.start()
-
-
 class TableTests(PostgresFixture, unittest.TestCase):
     assert_becomes = suite.SinkSuite.assert_becomes
 
@@ -220,7 +203,7 @@ class TableTests(PostgresFixture, unittest.TestCase):
 
     def test_only_a_session_pooler_is_accepted(self):
         orders = self.namespace(self.name, "log")
-        pooler = Pooler(self.server)
+        pooler = PgBouncer(self.server)
         pooler.start()
         self.addCleanup(pooler.stop)
         bridge = self.bridge(sinks={"out": {"type": "postgres", "url": url_of(pooler), "namespaces": [orders]}})

@@ -87,6 +87,9 @@ class Store(StoreTest):
         for offset, centre in enumerate(centres):
             self.expect(centre.hosts[0], "menu", [(str(index), index) for index in range(offset, 40, 2)])
             self.assertEqual(self.rows(centre, "scope = 'menu@all'", database), 20)
+        # The pooler rotates its four sessions, which an application could share with the stores.
+        leftovers = "SELECT name FROM pg_settings WHERE source = 'session' AND name <> 'application_name'"
+        self.assertEqual(self.sandbox.run(database.path_of("psql"), "-XAt", *["-c", leftovers] * 8, url).stdout, "")
 
         third = self.centre(url, name="three")
         third.number = one.number

@@ -12,6 +12,7 @@ from typing import Protocol
 from harness import eventually
 from harness.brokers import Certificates, Postgres
 from harness.brokers.servers import PASSWORD, USER, Daemon
+from harness.releases import from_debian13
 
 NAME = "holdfast"
 
@@ -123,9 +124,16 @@ class Replica(Database):
 
 
 class PgBouncer(Daemon):
-    """A pooler in transaction mode with so few server connections that clients must share them."""
+    """A pooler in transaction mode with so few server connections that clients must share them.
 
-    def __init__(self, database: Database, tls: Certificates | None = None, name: str = "") -> None:
+    `more` holds further lines of the configuration, which override the earlier ones. `is_newest` selects
+    Debian 13's version, which passes replication connections on.
+    """
+
+    more = ""
+    is_newest = False
+
+    def __init__(self, database: Postgres, tls: Certificates | None = None, name: str = "") -> None:
         super().__init__(database.sandbox, tls, name)
         self.database = database
 
@@ -140,7 +148,19 @@ class PgBouncer(Daemon):
                 f"client_tls_sslmode = require\nclient_tls_cert_file = {self.tls.cert}\n"
                 f"client_tls_key_file = {self.tls.key}\n"
             )
-        (self.folder / "pgbouncer.ini").write_text(text)
+        (self.folder / "pgbouncer.ini").write_text(f"{text}{self.more}\n")
         # It refuses to run as root.
         prefix = ["/usr/bin/unshare", "--map-user=65534", "--map-group=65534"] if os.getuid() == 0 else []
-        return [*prefix, "/usr/sbin/pgbouncer", self.folder / "pgbouncer.ini"]
+        return [*prefix, *self._program(), self.folder / "pgbouncer.ini"]
+
+    def _program(self) -> list[str | Path]:
+        if not self.is_newest:
+            return ["/usr/sbin/pgbouncer"]
+        root = from_debian13("pgbouncer", "libc6")
+        [loader] = root.glob("usr/lib/*-linux-gnu/ld-linux-*")
+        return [loader, "--library-path", loader.parent, root / "usr/sbin/pgbouncer"]
+
+    def restart(self, *lines: str) -> None:
+        self.stop()
+        self.more = "\n".join(lines)
+        self.start()
