@@ -217,7 +217,8 @@ package struct Engine {
             keepAlive.receive(pong: number, on: link, membership: &membership, now: now, &out)
             if !link.isMultiplexed { replicator.receiveOrderedPong(on: link, now: now) }
         case .clock(let time):
-            keepAlive.receive(clock: time, ours: clock.host.wall(now: now), on: id)
+            clock.receive(
+                time: time, on: link, keepAlive: &keepAlive, membership: membership, now: now)
         case .metered:
             links.markMetered(link)
             keepAlive.markMetered(link)
@@ -276,7 +277,7 @@ package struct Engine {
             replicator: &replicator, keepAlive: &keepAlive, now: now, &out)
         guard links.count <= tuning.linksPerTickMax || nextLinkScan <= now else { return }
         nextLinkScan = now.advanced(by: tuning.linkScanInterval)
-        clock.evaluate(links: links, keepAlive: keepAlive, membership: membership, now: now, &out)
+        clock.evaluate(links: links, keepAlive: &keepAlive, membership: membership, now: now, &out)
         for id in links.ids {
             let isDue: Bool = keepAlive.isDue(id, now: now) || replicator.isDue(id, now: now)
             if isDue || departure.isHandingOver, let link = links[id] { tick(link, now) }
@@ -371,6 +372,7 @@ package struct Engine {
         guard accepts(id, peer.certificate, origin: origin, now: now) else { return }
         let link: Link = links.add(id, peer, origin: origin, now: now)
         keepAlive.add(link, now: now)
+        clock.add(link, links: links, now: now, &out)
         replicator.add(link, links: links, now: now, &out)
         acks.requester.linkUp(link.node)
         delivery.add(link)

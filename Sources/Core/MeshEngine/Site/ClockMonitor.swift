@@ -11,6 +11,10 @@ internal import MeshTrust
 /// of their sites. A *witness* is a linked peer whose clock offset has been measured.
 struct ClockMonitor {
     private(set) var host: HostClock = HostClock()
+    /// The links to relays, each with whether the peer has sent its time since it became a relay.
+    /// What it sent before was its own clock, not the centre's.
+    private var relays: [LinkID: Bool] = [:]
+    private var hadCentralLink: Bool = false
 
     func reading(now: Instant) -> ClockReading? {
         host.wall(now: now).map {
@@ -33,14 +37,33 @@ struct ClockMonitor {
         }
     }
 
+    /// Call this before the neighbours learn of a link, as they then take our time as the centre's.
+    mutating func add(_ link: Link, links: LinkTable, now: Instant, _ out: inout Output) {
+        guard link.isCentral, host.role == .ordinary else { return }
+        host.role = .relay
+        hadCentralLink = true
+        guard host.verdict.error != nil else { return }
+        for link in links.sorted where link.isSameSite { sendTime(to: link, now: now, &out) }
+    }
+
+    /// Records a peer's time, in milliseconds since 1970.
+    mutating func receive(
+        time: UInt64, on link: Link, keepAlive: inout KeepAlive, membership: Membership,
+        now: Instant
+    ) {
+        keepAlive.receive(clock: time, ours: host.wall(now: now), on: link.id)
+        relays[link.id] = Self.isRelay(link, membership) ? true : nil
+    }
+
     /// Checks our clock against the peers' clocks. If the time that we serve changes, resends it.
     mutating func evaluate(
-        links: LinkTable, keepAlive: KeepAlive, membership: Membership, now: Instant,
+        links: LinkTable, keepAlive: inout KeepAlive, membership: Membership, now: Instant,
         _ out: inout Output
     ) {
+        askNewRelays(links: links, keepAlive: &keepAlive, membership: membership, now: now)
         let witnesses: [ClockVerdict.Witness] = links.unordered.compactMap { link in
             keepAlive[link.id]?.clockOffset.map {
-                ClockVerdict.Witness(offset: $0, site: link.site, rank: Self.rank(link, membership))
+                ClockVerdict.Witness(offset: $0, site: link.site, rank: rank(of: link))
             }
         }
         if let correction = host.updateCorrection(witnesses.map(\.offset)) {
@@ -56,9 +79,12 @@ struct ClockMonitor {
             isComplete: hasWaitedEnough(witnesses, links: links, membership: membership, now: now),
             mayDispute: !isCentral
                 || now.since(host.peerClocksSince ?? now) >= HostClock.checkTimeout)
-        host.isTimeSource =
-            isCentral || host.verdict.decidingRank == .central
-            || links.unordered.contains(where: \.isCentral)
+        // The role outlasts the link by one check, so that the neighbours learn of the loss first.
+        let hasCentralLink: Bool = links.unordered.contains(where: \.isCentral)
+        let isRelay: Bool =
+            hasCentralLink || hadCentralLink || host.verdict.decidingRank == .central
+        hadCentralLink = hasCentralLink
+        host.role = isCentral ? .central : isRelay ? .relay : .ordinary
         guard let newOffset = host.offsetForPeers else { return }
         // A change within a quarter of the clock tolerance is too small to send to the peers.
         if let oldOffset, HostClock.agrees((newOffset - oldOffset) * 4) { return }
@@ -91,7 +117,7 @@ struct ClockMonitor {
     ) -> Bool {
         let waited: Duration = now.since(host.steadySince ?? now)
         guard links.own.ticket.isCentral else {
-            let hasSource: Bool = links.unordered.contains { Self.rank($0, membership) != .other }
+            let hasSource: Bool = !relays.isEmpty || links.unordered.contains(where: \.isCentral)
             return waited >= HostClock.checkTimeout * (hasSource ? 2 : 1)
         }
         let ownNode: NodeID = links.own.node
@@ -100,9 +126,25 @@ struct ClockMonitor {
         return isAnswered || waited >= HostClock.checkTimeout
     }
 
-    private static func rank(_ link: Link, _ membership: Membership) -> ClockVerdict.Witness.Rank {
-        if link.isCentral { return .central }
-        let isRelay: Bool = link.isSameSite && CentreReach.isRoute(link.node, in: membership)
-        return isRelay ? .relay : .other
+    /// Updates `relays`, and pings each new one, so that it sends its time again.
+    private mutating func askNewRelays(
+        links: LinkTable, keepAlive: inout KeepAlive, membership: Membership, now: Instant
+    ) {
+        var current: [LinkID: Bool] = [:]
+        for link in links.unordered where Self.isRelay(link, membership) {
+            if relays[link.id] == nil, keepAlive[link.id]?.clockOffset != nil {
+                keepAlive.expedite(link.id, now: now)
+            }
+            current[link.id] = relays[link.id] ?? false
+        }
+        relays = current
+    }
+
+    private func rank(of link: Link) -> ClockVerdict.Witness.Rank {
+        link.isCentral ? .central : relays[link.id] == true ? .relay : .other
+    }
+
+    private static func isRelay(_ link: Link, _ membership: Membership) -> Bool {
+        !link.isCentral && link.isSameSite && CentreReach.isRoute(link.node, in: membership)
     }
 }

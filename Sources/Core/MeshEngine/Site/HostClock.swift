@@ -12,9 +12,16 @@ struct HostClock {
     /// How long peers get to answer after a start, or after a jump of the clock.
     static let checkTimeout = Duration.seconds(15)
 
+    /// Whose time the peers take this server's for.
+    enum Role {
+        case ordinary
+        /// The server is linked to a central server, or has had its time from one.
+        case relay
+        case central
+    }
+
     var verdict = ClockVerdict()
-    /// Whether other servers take their time from this one.
-    var isTimeSource = false
+    var role: Role = .ordinary
     private var lastReading: (wall: UInt64, at: Instant)?
     /// When the clock was first read, or last jumped.
     private(set) var steadySince: Instant?
@@ -51,11 +58,15 @@ struct HostClock {
         (.zero - tolerance...tolerance).contains(offset)
     }
 
-    /// What to add to the time that is sent to peers. Nil if this server is a time source whose own
-    /// clock is still `unchecked` or `unconfirmed`.
+    /// What to add to the time that is sent to peers. Nil while a relay lacks the centre's time, or
+    /// a central server's clock is `unchecked` or `unconfirmed`.
     var offsetForPeers: Duration? {
-        guard isTimeSource else { return .zero }
-        return [.unchecked, .unconfirmed].contains(verdict.status) ? nil : (verdict.error ?? .zero)
+        switch role {
+        case .ordinary: .zero
+        case .relay where verdict.decidingRank == nil: nil
+        case .central where [.unchecked, .unconfirmed].contains(verdict.status): nil
+        case .relay, .central: verdict.error ?? .zero
+        }
     }
 
     /// Follows the peers' median clock if most peers disagree with this host.

@@ -27,10 +27,70 @@ import Testing
         clock.read(wall: 1000, links: f.links, keepAlive: &keepAlive, now: f.now, &f.out)
         keepAlive.receive(clock: 601_000, ours: 1000, on: centre.id)
         clock.evaluate(
-            links: f.links, keepAlive: keepAlive, membership: f.membership, now: f.now, &f.out)
+            links: f.links, keepAlive: &keepAlive, membership: f.membership, now: f.now, &f.out)
         let sent = f.effects().sent
         #expect(sent.map(\.id) == [neighbour.id, centre.id])
         #expect(sent.map(\.message) == [.clock(601_000), .clock(1000)])
+    }
+
+    @Test func `do not take a new gateway's own clock for the centre's`() {
+        let key = TestMesh.key(9, 9)
+        let gateway = f.link(key: key)
+        f.admit(gateway)
+        var keepAlive = KeepAlive(limits: EngineLimits(), tuning: f.tuning)
+        var clock = ClockMonitor()
+        keepAlive.add(gateway, now: f.now)
+        clock.read(wall: 1000, links: f.links, keepAlive: &keepAlive, now: f.now, &f.out)
+        func check(afterReceiving time: UInt64? = nil) -> Bool {
+            if let time {
+                clock.receive(
+                    time: time, on: gateway, keepAlive: &keepAlive, membership: f.membership,
+                    now: f.now)
+            }
+            clock.evaluate(
+                links: f.links, keepAlive: &keepAlive, membership: f.membership, now: f.now, &f.out)
+            return keepAlive.check(
+                gateway, membership: &f.membership, random: &f.random, now: f.now, &f.out
+            ).map {
+                keepAlive.receive(
+                    pong: $0, on: gateway, membership: &f.membership, now: f.now, &f.out)
+            } != nil
+        }
+        #expect(check(afterReceiving: 601_000), "a new link is pinged")
+        var other = Membership(
+            Membership.Identity(key: key, mesh: EngineHarness.mesh, site: "s1", isCentral: false),
+            incarnation: Incarnation(1), port: 7374, seed: 1, now: f.now)
+        other.declare(wan: .linked)
+        f.membership.receiveRumour(
+            .presence(other.presence, address: nil), from: gateway.node, f.now)
+        #expect([check(), check()] == [true, false], "the new gateway is asked once")
+        #expect(clock.host.verdict.error == nil && clock.host.verdict.decidingRank == nil)
+        _ = check(afterReceiving: 1000)
+        #expect(clock.host.verdict.status == .confirmed)
+        #expect(clock.host.verdict.decidingRank == .relay)
+    }
+
+    @Test func `serve no time from when the centre is linked until it has answered`() {
+        let neighbour = f.link()
+        var keepAlive = KeepAlive(limits: EngineLimits(), tuning: f.tuning)
+        var clock = ClockMonitor()
+        keepAlive.add(neighbour, now: f.now)
+        clock.read(wall: 1000, links: f.links, keepAlive: &keepAlive, now: f.now, &f.out)
+        keepAlive.receive(clock: 601_000, ours: 1000, on: neighbour.id)
+        f.advance(HostClock.checkTimeout)
+        func evaluate() -> [LinkMessage] {
+            clock.evaluate(
+                links: f.links, keepAlive: &keepAlive, membership: f.membership, now: f.now, &f.out)
+            return f.messages(to: neighbour)
+        }
+        #expect(evaluate().isEmpty && clock.host.verdict.status == .disputed(.seconds(600)))
+        let centre = f.link(site: "hq")
+        clock.add(centre, links: f.links, now: f.now, &f.out)
+        clock.sendTime(to: neighbour, now: f.now, &f.out)
+        #expect(evaluate().isEmpty)
+        // The link fails. The server's own time follows once the neighbour has been told of that.
+        _ = f.links.remove(centre.id)
+        #expect([evaluate(), evaluate()] == [[], [.clock(16_000)]])
     }
 
     @Test(arguments: [0, 60])
@@ -42,7 +102,7 @@ import Testing
         clock.read(wall: 1000, links: f.links, keepAlive: &keepAlive, now: f.now, &f.out)
         let now = f.now.advanced(by: .seconds(seconds))
         clock.evaluate(
-            links: f.links, keepAlive: keepAlive, membership: f.membership, now: now, &f.out)
+            links: f.links, keepAlive: &keepAlive, membership: f.membership, now: now, &f.out)
         func timesServed(afterLinkFrom site: String) -> [LinkMessage] {
             let link = f.link(site: site)
             keepAlive.add(link, now: now)
@@ -50,7 +110,7 @@ import Testing
             #expect(f.effects().sent.isEmpty)
             keepAlive.receive(clock: 601_000, ours: 1000, on: link.id)
             clock.evaluate(
-                links: f.links, keepAlive: keepAlive, membership: f.membership, now: now, &f.out)
+                links: f.links, keepAlive: &keepAlive, membership: f.membership, now: now, &f.out)
             _ = f.effects()
             clock.sendTime(to: link, now: now, &f.out)
             return f.effects().sent.map(\.message)
@@ -71,7 +131,7 @@ import Testing
         for (seconds, status) in [(29, ClockStatus.unchecked), (30, .unconfirmed)] {
             let now = f.now.advanced(by: .seconds(seconds))
             clock.evaluate(
-                links: f.links, keepAlive: keepAlive, membership: f.membership, now: now, &f.out)
+                links: f.links, keepAlive: &keepAlive, membership: f.membership, now: now, &f.out)
             #expect(clock.reading(now: now)?.status == status)
         }
     }
