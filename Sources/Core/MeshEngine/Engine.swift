@@ -549,6 +549,7 @@ package struct Engine {
         topology.dialler.restore(stored.certificate.node, at: stored.address, now: now)
         reportGossip.restore(stored, mesh: membership.identity.mesh, now: now)
         membership.restoreDeparture(of: stored, now: now)
+        roster.restoreSilence(of: stored, in: &membership, now: now)
     }
 
     private mutating func didVerify(_ certificate: Certificate?, on id: LinkID, _ now: Instant) {

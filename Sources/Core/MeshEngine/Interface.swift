@@ -149,14 +149,18 @@ package struct KnownNode: Sendable {
     package let address: Address?
     /// The signed announcement that it has left the mesh; nil if it has not left.
     package let departure: [UInt8]?
+    /// What `StoreRequest.saveSilence` has stored for it.
+    package let silence: [UInt8]?
     package let report: (bytes: [UInt8], age: Duration)?
     /// Its certificates from earlier enrolment tickets.
     package let earlier: [Certificate]
 
     package init(
         _ certificate: Certificate, address: Address? = nil, departure: [UInt8]? = nil,
-        report: (bytes: [UInt8], age: Duration)? = nil, earlier: [Certificate] = []
+        silence: [UInt8]? = nil, report: (bytes: [UInt8], age: Duration)? = nil,
+        earlier: [Certificate] = []
     ) {
+        self.silence = silence
         self.report = report
         self.earlier = earlier
         self.certificate = certificate

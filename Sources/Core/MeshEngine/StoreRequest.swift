@@ -20,6 +20,9 @@ package enum StoreRequest: Sendable {
     case saveAddress(NodeID, Address)
     /// Saves a node's signed announcement that it has left the mesh; nil if it is back.
     case saveDeparture(NodeID, [UInt8]?)
+    /// Saves that a replaced node was silent when its replacement was revoked, with its last
+    /// presence or no bytes; nil once it has been heard.
+    case saveSilence(NodeID, [UInt8]?)
     /// Gives a server back its unspent allowance to decrement bounded counters. An operator had
     /// reassigned that allowance while the server was down.
     case restoreRights(NodeID)
@@ -51,8 +54,8 @@ package enum StoreRequest: Sendable {
             .escrowKey(let link, _, _), .findEscrowedKey(let link, _, _),
             .findCommit(let link, _, _), .checkListing(let link, _):
             link
-        case .saveAddress, .saveDeparture, .restoreRights, .countRecords, .rewriteUnsigned,
-            .saveReports, .readPage, .listCounterScopes:
+        case .saveAddress, .saveDeparture, .saveSilence, .restoreRights, .countRecords,
+            .rewriteUnsigned, .saveReports, .readPage, .listCounterScopes:
             nil
         }
     }

@@ -85,7 +85,7 @@ struct MemberTable: Sendable {
     func state(of member: Member, after presence: Presence, isNew: Bool) -> Member.State? {
         switch presence.status {
         case .left: .left
-        case .stopped: isNew || !member.isLinked ? .away : nil
+        case .stopped: isNew || (!member.isLinked && member.state != .left) ? .away : nil
         case .alive: isNew && (isSameSite(member) || member.state == .left) ? .alive : nil
         }
     }

@@ -157,7 +157,7 @@ package struct Membership: Sendable {
     }
 
     /// Undoes `retire`. The member becomes alive if it is linked or has sent a presence since it
-    /// was retired. Otherwise its state remains `left` until its next presence.
+    /// was retired. Otherwise its state remains `left` until its next presence or link.
     package mutating func reinstate(_ node: NodeID, now: Instant) {
         if node == table.own {
             own.advance(past: presence.version)  // Peers need a new version to mark us alive.
@@ -166,6 +166,17 @@ package struct Membership: Sendable {
         guard table.reinstate(node) else { return }
         transition(node, to: .alive, now: now)
         reassessRemote(node, now: now)
+    }
+
+    /// After a restart, returns a member to the state in which `reinstate` left it.
+    ///
+    /// - Parameter last: its presence at that time, which must not pass for news in gossip.
+    package mutating func restoreSilent(_ node: NodeID, last: Presence?, now: Instant) {
+        guard let member = table[node], member.presence == nil else { return }
+        if let last, last.node == node, last.isAuthentic(in: identity.mesh) {
+            table.setPresence(last)
+        }
+        transition(node, to: .left, now: now)
     }
 
     /// Expels a member. Nothing that it announces changes its state afterwards.
@@ -203,7 +214,7 @@ package struct Membership: Sendable {
         table.link(node, host: host, now: now)
         remote.setSilent(node, false)
         detector.linked(node, now: now)
-        if member.state != .left { transition(node, to: .alive, now: now) }
+        if member.state != .left || member.claimsAlive { transition(node, to: .alive, now: now) }
         reassessRemote(node, now: now)
         effects += Gossip.snapshot(
             for: member, own: presence, table: table, remote: remote,

@@ -101,6 +101,7 @@ extension KnownNode {
     package static func all(in store: StoreReader) throws -> [KnownNode] {
         let addresses = store.attempt("load the peers' addresses", store.peers.addresses) ?? [:]
         let departures = store.attempt("load the peers' departures", store.peers.departures) ?? [:]
+        let silences = store.attempt("load the silent peers", store.peers.silences) ?? [:]
         let reports = store.attempt("load the peers' reports", store.peers.reports) ?? [:]
         let firstUses =
             store.attempt("load the uses of tickets", store.peers.firstTicketUsers) ?? [:]
@@ -119,7 +120,8 @@ extension KnownNode {
             let node: NodeID = certificate.node
             return KnownNode(
                 certificate, address: addresses[node], departure: departures[node],
-                report: reports[node], earlier: (history[node] ?? []).filter { $0 != certificate })
+                silence: silences[node], report: reports[node],
+                earlier: (history[node] ?? []).filter { $0 != certificate })
         }
     }
 }

@@ -101,6 +101,44 @@ import Testing
         #expect(!otherSiteEffects.sent.contains { $0.message == .revocation(document.encoded) })
     }
 
+    @Test(arguments: [Presence.Status.alive, .stopped])
+    func `keeps a replaced host left across a restart, until it is heard`(
+        status: Presence.Status
+    ) throws {
+        let key = TestMesh.key(9, 9)
+        let (old, new) = (mesh.identity("a", key: key).certificate, mesh.identity("a").certificate)
+        func presence(incarnation: UInt64, _ status: Presence.Status) -> Input {
+            var host = Membership(
+                .init(key: key, mesh: EngineHarness.mesh, site: "s1", isCentral: false),
+                incarnation: Incarnation(incarnation), port: 7374, seed: 1,
+                now: Instant(nanoseconds: 0))
+            host.declare(status: status)
+            return .message(
+                LinkID(1), LinkMessage.gossip([.presence(host.presence, address: nil)]).encoded)
+        }
+        func saved(by effects: [Effect]) -> [[UInt8]?] {
+            effects.reduce(into: []) {
+                if case .store(.saveSilence(old.node, let bytes)) = $1 { $0.append(bytes) }
+            }
+        }
+        var harness = EngineHarness(own)
+        _ = harness.link(peer, dialled: true)
+        _ = harness.step(.knownNodes([KnownNode(old)]))
+        _ = harness.step(presence(incarnation: 1, status))
+        _ = harness.step(.knownNodes([KnownNode(new)]))
+        let stored: [[UInt8]?] = saved(by: harness.step(.revoked([revocation(of: new)])))
+        try #require(stored.count == 1)
+
+        harness = EngineHarness(own)
+        _ = harness.step(.revoked([revocation(of: new)]))
+        _ = harness.step(.knownNodes([KnownNode(new), KnownNode(old, silence: stored[0])]))
+        _ = harness.link(peer, dialled: true)
+        #expect(saved(by: harness.step(presence(incarnation: 1, status))).isEmpty)
+        #expect(harness.engine.membership.member(old.node)?.state == .left)
+        #expect(saved(by: harness.step(presence(incarnation: 2, .alive))) == [nil])
+        #expect(harness.engine.membership.member(old.node)?.state == .alive)
+    }
+
     @Test func `verifies a limited number of revocations per peer`() {
         var limits = EngineLimits()
         limits.revocationsPerLink = 2

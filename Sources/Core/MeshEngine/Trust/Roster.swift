@@ -21,6 +21,9 @@ struct Roster {
     private var tickets: TicketUses = TicketUses()
     /// The members whose departure is on disk.
     private var departed: Set<NodeID> = []
+    /// The replaced members that have regained their names, and have not been heard since. They are
+    /// on disk too, because the certificates and revocations do not show whether such a host runs.
+    private var silent: Set<NodeID> = []
 
     init(own: Certificate, limits: EngineLimits) {
         self.own = own
@@ -85,6 +88,16 @@ struct Roster {
         for certificate in stored.earlier { _ = recordTicketUse(certificate, &out) }
     }
 
+    mutating func restoreSilence(
+        of stored: KnownNode, in membership: inout Membership, now: Instant
+    ) {
+        guard let bytes = stored.silence else { return }
+        var reader = WireReader(bytes)
+        silent.insert(stored.certificate.node)
+        membership.restoreSilent(
+            stored.certificate.node, last: try? Presence(from: &reader), now: now)
+    }
+
     /// Makes the holder of a verified certificate a member. Call `assignName` next.
     ///
     /// - Returns: false if another node used the ticket first.
@@ -137,6 +150,7 @@ struct Roster {
     ) {
         out.emit(.log(.member(node, name: names.name(of: node), state), nil))
         if state == .away { out.count(.memberAway) }
+        if state != .left, silent.remove(node) != nil { out.request(.saveSilence(node, nil)) }
         if state == .left, presence?.status == .left {
             departed.insert(node)
             out.request(.saveDeparture(node, presence?.encoded))
@@ -187,7 +201,13 @@ struct Roster {
         _ node: NodeID, by revocation: Revocation, links: LinkTable,
         from membership: inout Membership, now: Instant, _ out: inout Output
     ) {
-        if let reinstated = names.freeName(node) { membership.reinstate(reinstated, now: now) }
+        if let reinstated = names.freeName(node) {
+            membership.reinstate(reinstated, now: now)
+            if let member = membership.member(reinstated), member.state == .left {
+                silent.insert(reinstated)
+                out.request(.saveSilence(reinstated, member.presence?.encoded ?? []))
+            }
+        }
         guard node != own.node else { return }
         membership.revoke(node, now: now)
         guard let link = links.link(to: node) else { return }

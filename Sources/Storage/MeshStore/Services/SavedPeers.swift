@@ -23,6 +23,13 @@ package struct SavedPeers: Sendable {
 
     package func departures() throws -> [NodeID: [UInt8]] { try byNode(.departure) }
 
+    /// Stores the last presence of a replaced node whose replacement is revoked; nil deletes it.
+    package func recordSilence(of node: NodeID, presence: [UInt8]?) throws {
+        try localState.put(.silence, node.array, value: presence)
+    }
+
+    package func silences() throws -> [NodeID: [UInt8]] { try byNode(.silence) }
+
     /// Stores which node used an enrolment ticket, unless another node used it first.
     package func recordTicketUse(_ certificate: Certificate) throws {
         try localState.putIfAbsent(

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Revoking a replacement makes its predecessor a member again, and the commands say what to do."""
+"""Revoking a replacement gives its predecessor the name again, and the commands say what to do."""
 
 import re
 import signal
@@ -13,6 +13,7 @@ class RevokedReplacement(unittest.TestCase):
         sandbox = self.enterContext(Sandbox())
         mesh = Mesh(sandbox)
         self.centre, old, new = mesh.join("centre"), mesh.join("a"), Server(sandbox, "new")
+        self.old = old
         self.centre.start()
         self.run_briefly(old)
         self.centre.ctl("replace", "hq/a", "--confirm=a", "--out=new.ticket")
@@ -49,7 +50,13 @@ class RevokedReplacement(unittest.TestCase):
         self.assertEqual(result.returncode, ExitCode.SUCCESS, result.stderr)
         self.assertRegex(result.stderr, "cannot check for replaced hosts.*revoke the hosts")
 
-    def test_after_a_restart_the_predecessor_is_away_and_can_be_revoked_by_name(self):
+    def test_after_a_restart_the_predecessor_is_away_only_if_it_has_run_again(self):
+        self.centre.stop()
+        self.centre.start()
+        self.assertEqual([state for state in self.states() if state in ("left", "away")], ["left"])
+        self.old.start("--mesh-seeds", self.centre.address)
+        eventually(lambda: "alive" in self.states(), "the predecessor")
+        self.old.stop(signal.SIGKILL)
         self.centre.stop()
         self.centre.start()
         eventually(lambda: "away" in self.states(), "the predecessor")
