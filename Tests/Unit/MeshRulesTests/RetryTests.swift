@@ -375,6 +375,26 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         #expect(shop.servers[0].reader.statistics.counts.retriesUnverified == 0)
     }
 
+    @Test(arguments: [carts, stock])
+    func `is counted as unverified if the server may no longer write a correction`(scope: Scope)
+        async throws
+    {
+        let shop = try await Shop()
+        let effect = scope == stock ? .increment(1) : put("open")
+        try await shop.send(effect, to: 0, idempotencyKey: "a", in: scope)
+        try await shop.send(effect, to: 1, idempotencyKey: "a", in: scope)
+        if scope == carts { try await shop.send(put("paid"), to: 1, idempotencyKey: "b") }
+        let policy = NamespacePolicy(
+            audience: .site, writers: .central, merge: scope == stock ? .counter : .register)
+        let change = try shop.mesh.define(scope.namespace, policy, created: 1_700_000_001_000)
+        _ = try await shop.centre.writer.write(
+            WriteRequest(scope: NamespacePolicy.scope, writes: [change]))
+        #expect(try await shop.servers[1].reconcile(with: shop.centre) != nil)
+        try await shop.sync(0, 1)
+        let counts = shop.servers[1].reader.statistics.counts
+        #expect(counts.retriesReconciled == 0 && counts.retriesUnverified > 0)
+    }
+
     @Test func `counts once after the server whose attempt counted is revoked`() async throws {
         let shop = try await Shop()
         try await shop.sell(["both"], at: 0)

@@ -38,8 +38,14 @@ struct RetryCorrector {
         let admission = WriteAdmission(context)
         let affectedKeys: Set<KeyName> = repair.valueKeys.union(repair.counters)
         for key in affectedKeys.sorted(by: { ($0.scope, $0.key) < ($1.scope, $1.key) }) {
-            // If this node may no longer write, correction is left to the other server.
-            guard let current = admission.policy(for: key.scope, in: &work) else { continue }
+            guard let current = admission.policy(for: key.scope, in: &work) else {
+                // This node may no longer write, and the other server may not correct it either.
+                let duplicates: [DuplicateIncrements.Duplicate] =
+                    repair.counters.contains(key) ? repair.duplicates(of: key, work, context) : []
+                let stale: Int = corrections(of: key, repair, work).reduce(0) { $0 + $1.staleCount }
+                work.counts.retriesUnverified += duplicates.count + stale
+                continue
+            }
             if current.policy.merge == .counter {
                 let remote: [RetryRepair.RemoteIncrement] = repair.remoteIncrements[key] ?? []
                 let deferredIncrements: Set<Increment> = cancel(
@@ -51,23 +57,35 @@ struct RetryCorrector {
                 work.counts.retriesUnverified += droppedCount
                 continue
             }
-            let plan = VersionRepair(
-                versions: repair.versions(of: key, work),
-                generations: work.generations(in: key.scope),
-                node: context.node, nowMilliseconds: wallMilliseconds)
-            for correction in plan.corrections where correction.merge == current.policy.merge {
-                reassert(
-                    correction, of: key.scope, under: current.id, with: &writer, in: &work,
-                    followUps: &followUps)
+            for correction in corrections(of: key, repair, work) {
+                if correction.merge == current.policy.merge,
+                    reassert(
+                        correction, of: key.scope, under: current.id, with: &writer, in: &work,
+                        followUps: &followUps)
+                {
+                    work.counts.retriesReconciled += correction.staleCount
+                } else {
+                    work.counts.retriesUnverified += correction.staleCount
+                }
             }
         }
         writer.signDrafts(in: &work)
     }
 
+    private func corrections(of key: KeyName, _ repair: RetryRepair, _ work: Workspace)
+        -> [VersionRepair.Correction]
+    {
+        VersionRepair(
+            versions: repair.versions(of: key, work), generations: work.generations(in: key.scope),
+            node: context.node, nowMilliseconds: wallMilliseconds
+        ).corrections
+    }
+
+    /// - Returns: false, without writing, if the correction is unsafe.
     private func reassert(
         _ correction: VersionRepair.Correction, of scope: Scope, under policy: PolicyID,
         with writer: inout LogWriter, in work: inout Workspace, followUps: inout FollowUps
-    ) {
+    ) -> Bool {
         let (record, merge) = (correction.record, correction.merge)
         writer.avoidSupersedingLostRecords(of: scope, in: &work)
         // A commit stores a 4-byte length with each record.
@@ -78,7 +96,7 @@ struct RetryCorrector {
         // A hostile peer may have planted a future position of this log in the version vector
         // (`context`). Peers would refuse the correction, and then all later records of this log.
         guard !record.context.dots.contains(where: { $0.author == dot.author && $0 >= dot }) else {
-            return
+            return false
         }
         // The correction will implicitly supersede the key's earlier versions in this node's log.
         // Skip the correction if it would remove a concurrent value. This node's values of other
@@ -91,9 +109,9 @@ struct RetryCorrector {
                 || !version.supersedes($0.mergeInput, generations: generations)
                 || ($0.record.part != record.part && $0.dot.author.node == context.node)
         }
-        guard isSafe else { return }
+        guard isSafe else { return false }
         writer.append(record, at: dot, merge: merge, to: scope, in: &work, followUps: &followUps)
-        work.counts.retriesReconciled += correction.staleCount
+        return true
     }
 
     /// Subtracts the duplicates. Returns those that must wait until missing records have arrived.

@@ -75,7 +75,7 @@ struct StorageMonitor {
         guard total > logged else { return }
         logger.log(
             .retryUnverified,
-            "Writes of a neighbour arrived outside the retry window, or two attempts with Mesh-Idempotency wrote different keys or amounts. Any that a client also sent to this server may have been applied twice or mixed. Check the counters and run 'meshctl conflicts'.",
+            "Writes of a neighbour arrived outside the retry window, a duplicate could not be checked or corrected, or two attempts with Mesh-Idempotency wrote different keys or amounts. Any that a client also sent to this server may have been applied twice or mixed. Check the counters and run 'meshctl conflicts'.",
             metadata: ["writes": "\(total - logged)"])
         logged = total
     }
