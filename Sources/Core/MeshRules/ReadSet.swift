@@ -142,6 +142,8 @@ package struct ReadResults: Sendable {
     package var undoClassUsage: [UndoClass: UndoUsage] = [:]
     package var undoBucketUsage: [UndoBucket: UndoUsage] = [:]
     package var idempotencyEntries: [String: IdempotencyEntry] = [:]
+    /// How many requested entries are stored but cannot be decoded. Their retries go unrecognised.
+    package var unreadableIdempotencyEntries: Int = 0
     package var metadata: [String: [UInt8]] = [:]
     /// Shows how far back retries are recognised. It is nil until the store has had to evict an
     /// idempotency entry of this server's own clients.

@@ -38,6 +38,7 @@ struct Workspace {
 
     mutating func load(_ results: ReadResults) {
         loaded = results
+        counts.retriesUnverified += results.unreadableIdempotencyEntries
         records = results.records.mapValues { list in
             Dictionary(
                 list.map { ($0.version.dot.sequence, $0) }, uniquingKeysWith: { first, _ in first })

@@ -375,6 +375,17 @@ private func keys(_ prefix: String, _ count: Int) -> [String] {
         #expect(shop.servers[0].reader.statistics.counts.retriesUnverified == 0)
     }
 
+    @Test func `is counted as unverified if its stored response is unreadable`() async throws {
+        var shop = try await Shop()
+        try await shop.send(put("open"), to: 0, idempotencyKey: "a")
+        let identity = shop.servers[0].reader.identity
+        shop.servers[0].close()
+        try shop.mesh.corrupt(identity, "UPDATE idempotency SET request = x'00'")
+        shop.servers[0] = try shop.mesh.store(identity, clock: { 1_700_000_001_000 })
+        try await shop.send(put("open"), to: 0, idempotencyKey: "a")
+        #expect(shop.servers[0].reader.statistics.counts.retriesUnverified == 1)
+    }
+
     @Test(arguments: [carts, stock])
     func `is counted as unverified if the server may no longer write a correction`(scope: Scope)
         async throws

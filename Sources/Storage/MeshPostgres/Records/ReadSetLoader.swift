@@ -69,8 +69,12 @@ struct ReadSetLoader {
         collect(versions.map { $0.mapValues { $0.map(\.version) } }, into: \.keys)
         collect(
             records.emptyLogs(among: Array(reads.emptyLogs), liveOnly: false), into: \.emptyLogs)
-        collect(
-            responses.responses(to: Array(reads.idempotencyEntries)), into: \.idempotencyEntries)
+        let entries = responses.responses(to: Array(reads.idempotencyEntries))
+        collectors.append { loaded in
+            let stored: [String: IdempotencyEntry?] = try entries.get()
+            loaded.idempotencyEntries = stored.compactMapValues { $0 }
+            loaded.unreadableIdempotencyEntries = stored.count - loaded.idempotencyEntries.count
+        }
         collect(
             losingCommits.map { $0.mapValues { $0?.presentOffsets ?? [] } }, into: \.losingCommits)
         for node in reads.allLogsOfNodes {

@@ -38,7 +38,8 @@ struct ResponseTable {
         }
     }
 
-    func responses(to names: [String]) -> Deferred<[String: IdempotencyEntry]> {
+    /// Returns the stored responses, with nil for each that cannot be decoded.
+    func responses(to names: [String]) -> Deferred<[String: IdempotencyEntry?]> {
         session.queue(
             for: names,
             """
@@ -46,8 +47,14 @@ struct ResponseTable {
                 WHERE store = \(session.store) AND name = u.name) AS bytes
             FROM unnest(\(each: names.map(Self.hash))) WITH ORDINALITY u(name, n)
             """
-        ).map {
-            $0.reduce(into: [:]) { $0[names[$1["n"].int - 1]] = Self.decode($1["bytes"].bytes) }
+        ).map { rows in
+            var found: [String: IdempotencyEntry?] = [:]
+            for row in rows {
+                // An absent response is NULL, which has no bytes.
+                let bytes: [UInt8] = row["bytes"].bytes
+                if !bytes.isEmpty { found[names[row["n"].int - 1]] = .some(Self.decode(bytes)) }
+            }
+            return found
         }
     }
 
@@ -128,7 +135,6 @@ struct ResponseTable {
         return writer.bytes
     }
 
-    /// An unreadable response counts as absent.
     private static func decode(_ bytes: [UInt8]) -> IdempotencyEntry? {
         var reader = WireReader(bytes)
         func dots() throws -> [Dot] {

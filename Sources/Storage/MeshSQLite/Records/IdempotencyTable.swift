@@ -38,9 +38,13 @@ final class IdempotencyTable {
         (index, lastCommitted, last) = (built, lastStored, lastStored)
     }
 
-    /// Returns nil also if the entry cannot be decoded.
-    func entry(forKey key: String, _ db: Database) throws -> IdempotencyEntry? {
-        try find(key, db)?.entry
+    /// Calls `ifUnreadable` and returns nil if the entry cannot be decoded.
+    func entry(forKey key: String, _ db: Database, ifUnreadable: () -> Void = {}) throws
+        -> IdempotencyEntry?
+    {
+        guard let row = try find(key, db) else { return nil }
+        if row.entry == nil { ifUnreadable() }
+        return row.entry
     }
 
     /// The oldest of this server's entries; nil until one has been evicted.

@@ -55,7 +55,10 @@ struct SQLiteLoader {
             loaded.unsignedRecords = try unsignedRecords(reads.unsignedRecordsMax)
         }
         for name in reads.idempotencyEntries {
-            loaded.idempotencyEntries[name] = try idempotency.entry(forKey: name, db)
+            let entry: IdempotencyEntry? = try idempotency.entry(forKey: name, db) {
+                loaded.unreadableIdempotencyEntries += 1
+            }
+            loaded.idempotencyEntries[name] = entry
         }
         for name in reads.metadata { loaded.metadata[name] = try snapshot.metadata(name) }
         if reads.oldestIdempotencyEntry {
