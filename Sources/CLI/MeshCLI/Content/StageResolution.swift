@@ -64,24 +64,32 @@ struct StageResolution {
             && view.stages?.last?.isOpened == true
     }
 
-    /// Prints the stages. If a site or group has no servers, an operator at a terminal
-    /// must confirm. A script gets only a warning, for compatibility.
-    func confirm(isDryRun: Bool) throws {
-        guard let plan else { return }
-        for (index, stage) in stages.enumerated() {
-            let origin: String = stage == requested[index] ? "" : " (for \(requested[index]))"
-            Console.report("stage \(index + 1) of \(stages.count): \(stage)\(origin)")
+    /// The likely mistakes in the stages and the audience.
+    private var doubts: [String] {
+        var doubts: [String] = (plan?.vacant ?? []).map {
+            "\($0) has no server in the audience, so the rollout will go on without a test there"
         }
-        for stage in plan.vacant {
-            Console.report(
-                "warning: \(stage) has no server in the audience, so the rollout will go on without a test there"
+        let tail: ArraySlice<Stage> = requested.drop { $0 != .all && $0 != .percent(100) }
+        if let whole = tail.first, let late = tail.dropFirst().first(where: { $0 != .all }) {
+            doubts.append(
+                "\(late) comes after \(whole), so the other sites do not wait for it; put the smallest stage first"
             )
         }
         if let vacantAudience {
-            Console.report("warning: --to \(vacantAudience) has no server, so none gets this now")
+            doubts.append("--to \(vacantAudience) has no server, so none gets this now")
         }
-        let isSuspect: Bool = !plan.vacant.isEmpty || vacantAudience != nil
-        guard isSuspect, !isDryRun, Console.isInteractive else { return }
+        return doubts
+    }
+
+    /// Prints the stages. If they or the audience look mistaken, an operator at a terminal must
+    /// confirm. A script gets only a warning, for compatibility.
+    func confirm(isDryRun: Bool) throws {
+        for (index, stage) in (plan?.stages ?? []).enumerated() {
+            let origin: String = stage == requested[index] ? "" : " (for \(requested[index]))"
+            Console.report("stage \(index + 1) of \(stages.count): \(stage)\(origin)")
+        }
+        for doubt in doubts { Console.report("warning: \(doubt)") }
+        guard !doubts.isEmpty, !isDryRun, Console.isInteractive else { return }
         let action: String = vacantAudience == nil ? "with these stages" : "to this audience"
         try Consent.prompt.require(channel, to: "publish \(action)")
     }

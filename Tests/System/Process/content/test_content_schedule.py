@@ -167,6 +167,11 @@ class ContentSchedule(unittest.TestCase):
         self.wait_for("staged")
         at_shop = shop.ctl("content", "publish", "web", "web", "--keys=keys", "--stage=50%", "--hold=1", "--dry-run")
         self.assertIn("the stages are not checked", at_shop.stderr)
+        self.assertNotIn("comes after", self.publish("whole", "--stage=100%", "--dry-run").stderr)
+        swapped = ["--stage=all", "--stage=10%"]
+        self.assertIn("warning: 10% comes after all", self.publish("swapped", *swapped, "--dry-run").stderr)
+        refused = self.at_terminal("publish", "web", "web", "--keys=keys", *swapped, typed=b"no\n")
+        self.assertEqual(refused.returncode, ExitCode.ERROR, refused.stderr)
 
     def test_bad_times_and_stages_are_refused(self):
         for flags, word in (
