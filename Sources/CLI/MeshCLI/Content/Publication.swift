@@ -92,14 +92,18 @@ enum Publication {
     }
 
     /// Uploads the chunks that the server lacks, then commits the release.
+    ///
+    /// - Returns: the number of uploaded chunks.
+    @discardableResult
     static func send(
         _ client: NodeClient, _ signed: SignedRelease, manifest: [UInt8], source: ContentFolder
-    ) async throws {
+    ) async throws -> Int {
         let missing = try await begin(client, signed: signed.encoded, manifest: manifest)
         let indices = try chunkIndices(missing, of: source.layout.chunks.count)
         try await upload(indices, of: source, as: "\(signed.release.manifest)", to: client)
         try source.snapshot.check(cache: source.cache)
         _ = try await client.commitPublication(signed.encoded)
+        return indices.count
     }
 
     private static func upload(

@@ -150,9 +150,13 @@ struct Publish: KeyedCommand {
     ) async throws {
         let name: String = "\(channel) \(signed.release.number)"
         if dryRun { return Console.line("would publish nothing: \(name) has these files") }
-        try await Publication.send(
+        let uploaded: Int = try await Publication.send(
             client, signed, manifest: source.manifest.encoded, source: source)
         Console.line(name)
+        guard uploaded == 0 else {
+            return Console.report(
+                "repaired: the server lacked chunks of \(name); uploaded again: \(uploaded)")
+        }
         let advice: String =
             channel == UpgradeGate.channel ? "" : "; a new --message publishes them again"
         Console.report("unchanged: \(name) already has these files\(advice)")

@@ -120,6 +120,16 @@ def test_verify_finds_a_corrupt_file_and_a_peer_repairs_it(centre):
     assert shop.get(DIGITS_PATH).body == DIGITS
 
 
+def test_publishing_the_same_files_reports_a_repair(centre):
+    centre.publish(SITE)
+    centre.wait_for_body(HOME, b"one")
+    corrupt(centre, "img/a b.txt", 1000)
+    again = ("content", "publish", "web", "web", "--keys=keys")
+    assert "repaired: the server lacked chunks of web 1.2; uploaded again: 1" in centre.ctl(*again).stderr
+    centre.wait_for_body(DIGITS_PATH, DIGITS)
+    assert "unchanged: web 1.2" in centre.ctl(*again).stderr
+
+
 def test_a_kill_during_an_update_leaves_one_whole_release(centre):
     shop = add_shop(centre)
     paths = [shop.data / "content/web/active" / name for name in "xyz"]
