@@ -29,6 +29,42 @@ package struct SQLCall: Sendable {
     }
 }
 
+extension SQLCall {
+    /// What starts and ends a string, a quoted name or a comment.
+    private static let delimiters: [(start: String, end: String)] = [
+        ("'", "'"), ("\"", "\""), ("`", "`"), ("[", "]"), ("--", "\n"), ("/*", "*/"),
+    ]
+    private static let literalWarningsMax: Int = 10
+
+    /// Warnings of arguments and literals that look like numbers or dates, but compare as text.
+    fileprivate var operandWarnings: [FieldWarning] {
+        // A literal with `%` is most likely a pattern for `LIKE`.
+        let ofLiterals: [FieldWarning] = literals.filter { !$0.contains("%") }.sorted()
+            .compactMap { FieldWarning(aboutOperand: .text($0)) }
+        let ofArguments: [FieldWarning] = arguments.compactMap { FieldWarning(aboutOperand: $0) }
+        return ofArguments + ofLiterals.prefix(Self.literalWarningsMax)
+    }
+
+    /// The statement's strings. One that contains an escaped quote is returned in pieces.
+    private var literals: Set<String> {
+        var literals: Set<String> = []
+        var rest: ArraySlice<UInt8> = Array(sql.utf8)[...]
+        while !rest.isEmpty {
+            guard let pair = Self.delimiters.first(where: { rest.starts(with: $0.start.utf8) })
+            else {
+                rest.removeFirst()
+                continue
+            }
+            rest.removeFirst(pair.start.utf8.count)
+            let end: Int =
+                rest.indices.first { rest[$0...].starts(with: pair.end.utf8) } ?? rest.endIndex
+            if pair.start == "'" { literals.insert(String(decoding: rest[..<end], as: UTF8.self)) }
+            rest = rest[end...].dropFirst(pair.end.utf8.count)
+        }
+        return literals
+    }
+}
+
 extension FieldIndex {
     /// Runs a statement in an `SQLSandbox` that exposes those of `namespaces` that it mentions.
     ///
@@ -65,7 +101,7 @@ extension FieldIndex {
             var warnings: [FieldWarning] = follower.staleWarnings(for: specs.keys.sorted())
             let sandbox = try SQLSandbox.open(path, tables, for: call)
             warnings += try sandbox.run(call, into: &sink, admit: admit)
-            warnings += call.arguments.compactMap { FieldWarning(aboutOperand: $0) }
+            warnings += call.operandWarnings
             for (namespace, spec) in specs.sorted(by: { $0.key < $1.key }) {
                 if sandbox.computesTotal, sandbox.namespacesRead.contains(namespace) {
                     let count: Int = try await duplicateCount(of: spec)

@@ -150,6 +150,10 @@ class Values(QueryCase):
         self.assertIn('"4,50" is compared as text', self.sql("SELECT key FROM $N WHERE stock < ?", "4,50").stderr)
         self.load(column("since", "2026-07-01"), "since")
         self.assertEqual(self.warnings("since=gte.01.06.2026"), [("local_date", "since", None)])
+        literal = "SELECT count(*) AS \"it's\" FROM $N /* don't */ WHERE since = '01.07.2026'"
+        self.assertIn('"01.07.2026" is compared as text', self.sql(literal).stderr)
+        harmless = "SELECT key FROM $N WHERE since LIKE '2026%' AND since > '2026-01-01' -- not '01.01.2026'"
+        self.assertNotIn("compared as text", self.sql(harmless).stderr)
 
     def test_field_names(self):
         fields = {"Unit Price": "4.50", "No. of items": 3, "site": "x", "order": "2", "text": "hi", "value": "9"}
