@@ -38,6 +38,7 @@ public actor SiteClient {
     private var grantors: [String: String] = [:]
     private var livenessByServer: [Endpoint: Liveness] = [:]
     private var lastRefresh: ContinuousClock.Instant?
+    private var warningHandler: (@Sendable (String) -> Void)?
 
     /// Creates a client without connecting.
     ///
@@ -91,6 +92,10 @@ public actor SiteClient {
         self.timeout = timeout
         isEncrypted = urls.allSatisfy { $0.hasPrefix("https:") }
     }
+
+    /// Sets the function that receives the servers' warnings from now on. Only it learns why `get`
+    /// has returned nil for a site that is offline or was not named.
+    public func onWarning(_ handler: (@Sendable (String) -> Void)?) { warningHandler = handler }
 
     /// Runs `work` on one server, and on the next if that is unreachable or temporarily
     /// unavailable.
@@ -250,14 +255,15 @@ public actor SiteClient {
 
     /// Streams the changes that `options` select.
     ///
-    /// - Parameter onWarning: receives a server's warning about the feed at each connection.
+    /// - Parameter onWarning: receives a server's warning about the feed at each connection, in
+    ///   place of the client's handler.
     public nonisolated func changes(
         since cursor: String? = nil, namespace: String? = nil, options: FeedOptions,
         onWarning: (@Sendable (String) -> Void)? = nil
     ) -> SiteFeed {
         SiteFeed(site: self, cursor: cursor) { client, cursor in
             var client: NodeClient = client
-            client.onWarning = onWarning
+            client.onWarning = onWarning ?? client.onWarning
             return try await client.changes(since: cursor, namespace: namespace, options: options)
         }
     }
@@ -301,9 +307,11 @@ public actor SiteClient {
     ) -> NodeClient? {
         let endpoint: Endpoint? =
             socket.map(Endpoint.socket) ?? Endpoint(url: url, token: token, authority: authority)
-        return endpoint.map {
-            NodeClient($0, timeout: timeout, defaultKey: key, pool, attempts: attempts)
-        }
+        guard let endpoint else { return nil }
+        var client = NodeClient(
+            endpoint, timeout: timeout, defaultKey: key, pool, attempts: attempts)
+        client.onWarning = warningHandler
+        return client
     }
 
     /// Makes a server the preferred one, and refreshes the list of servers if that is due.

@@ -65,6 +65,22 @@ extension SiteClient {
         }
     }
 
+    @Test func `the warning about a missing key reaches the handler`() async {
+        await #expect(processExitsWith: .success) {
+            try await TestSite.run { site in
+                let client = try await SiteClient([site.start("centre").url], token: nil)
+                try site.createNamespace("orders", merge: "log")
+                let (warnings, sink) = AsyncStream.makeStream(of: String.self)
+                await client.onWarning { sink.yield($0) }
+                let value: NodeClient.Value? = try await client.get("orders", "1", site: "yrok")
+                #expect(value == nil)
+                sink.finish()
+                let isWarned: Bool = await warnings.contains { $0.contains("yrok") }
+                #expect(isWarned)
+            }
+        }
+    }
+
     @Test func `no write or change is lost while a server hangs and dies`() async {
         await #expect(processExitsWith: .success) {
             try await withPair { first, second, token in
