@@ -71,6 +71,8 @@ class Faults(StoreTest):
             self.assert_unavailable(hq.http("PUT", "/v1/records/menu/tea", 2))
             eventually(lambda: hq.http("GET", "/v1/records/menu/soup").status == 503, "the cached value to go")
             self.assertEqual([hq.http("GET", path).status for path in ("/readyz", "/livez")], [503, 200])
+            self.assert_unavailable(hq.http("GET", "/v1/changes?follow=false"))
+            self.assert_unavailable(hq.http("POST", "/v1/changes", {"follow": False}))
             put(shop, "orders/1", "soup")
             eventually(lambda: shop.http("GET", "/v1/status").json()["linked"] == 0, "the lease to expire")
         finally:

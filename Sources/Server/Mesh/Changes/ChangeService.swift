@@ -140,7 +140,9 @@ public struct ChangeService: Sendable {
     private func connect(
         _ feed: PagedFeed, _ access: Access, following interest: ChangeInterest?
     ) throws -> FeedConnection {
-        FeedConnection(
+        // A store that is down must refuse the feed before a response has begun.
+        try store.read { _ in }
+        return FeedConnection(
             feed: feed, access: access, tokens: SiteTokens(store: store),
             subscription: try interest.map(hub.subscribe), clock: clock, opened: clock.uptime)
     }
