@@ -22,25 +22,32 @@ struct Check: AsyncParsableCommand {
         if offline { return }
         var identity = BridgeIdentity(meshID: "", site: "", bridge: settings.name)
         var session: MeshSession?
-        let isMeshReady = await Self.passes("mesh") {
+        var hasNamespace: Bool = false
+        var meshFailures: [any Error] = []
+        do {
             let mesh = try MeshSession(settings)
             identity = try await mesh.identify()
             if let own = try await mesh.policy(of: mesh.namespace) {
+                hasNamespace = true
                 Self.warn("mesh", try SiteReadiness.check(own: own))
             }
             try await Self.checkAccess(settings, mesh)
             session = mesh
+        } catch {
+            meshFailures.append(error)
         }
+        var results: [Bool] = [Self.report("mesh", meshFailures)]
         if let session {
             await Self.warnOfTypos(in: settings, TypoSearch(mesh: session, ownSite: identity.site))
         }
-        var results = [isMeshReady]
         for sink in settings.sinks {
             let target = makeSink(sink, identity: identity)
             results.append(await Self.passes("sink \(sink.name)") { try await target.check() })
         }
         results += await Self.check(settings.sources, identity: identity, mesh: session)
-        if !isMeshReady { Self.printSetup(settings) }
+        if let failure = meshFailures.first {
+            Self.printSetup(settings, after: failure, hasNamespace: hasNamespace)
+        }
         if results.contains(false) { throw ExitCode.failure }
     }
 
@@ -146,12 +153,23 @@ struct Check: AsyncParsableCommand {
         try mapping.check(policy)
     }
 
-    private static func printSetup(_ settings: BridgeSettings) {
+    /// Prints the commands that can remedy a failure. None helps against a server that is down.
+    private static func printSetup(
+        _ settings: BridgeSettings, after failure: any Error, hasNamespace: Bool
+    ) {
+        let status: Int? = (failure as? Problem)?.status
+        guard failure is BridgeError || status == 401 || status == 403 else { return }
         let grants = settings.grants.map { "--allow \($0)" }.joined(separator: " ")
-        let lines = [
-            "", "The bridge needs a namespace for its own records (create it at the centre):",
-            "  meshctl namespace create \(settings.mesh.namespace) --audience site --writers any --merge register",
-            "and a token of its site:",
+        var lines: [String] = [""]
+        // Without a token that may read the namespace, the bridge cannot tell whether it exists.
+        if failure is BridgeError, !hasNamespace {
+            lines += [
+                "Unless the bridge's own namespace exists, create it at the centre:",
+                "  meshctl namespace create \(settings.mesh.namespace) --audience site --writers any --merge register",
+            ]
+        }
+        lines += [
+            "The bridge needs a token of its site with these grants:",
             "  meshctl token create --name \(settings.name) \(grants) --out \(settings.mesh.tokenFile ?? "bridge.token")",
         ]
         for line in lines { Log.print(line, to: .output) }

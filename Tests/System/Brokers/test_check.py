@@ -86,7 +86,14 @@ class CheckTests(WebhookFixture, unittest.TestCase):
         grants = ["--allow=*:r", "--allow=_mesh:r", "--allow=meshbridge:w"]
         self.first.ctl("token", "create", *grants, "--out=reader.token")
         bridge.settings["mesh"]["token_file"] = "reader.token"
-        self.assertIn("failed  mesh: the mesh responded forbidden", bridge.check().stdout)
+        report = bridge.check().stdout
+        self.assertIn("failed  mesh: the mesh responded forbidden", report)
+        self.assertIn("meshctl token create", report)
+        self.assertNotIn("meshctl namespace create", report)
+        bridge.settings["mesh"]["url"] = ["http://127.0.0.1:1"]
+        report = bridge.check().stdout
+        self.assertIn("failed  mesh: cannot reach the mesh", report)
+        self.assertNotIn("meshctl", report)
 
     def test_check_finds_an_ack_out_of_reach(self):
         source = {"type": "mqtt", "url": "mqtt://127.0.0.1:1", "topic": "#", "key": "{topic}"}
