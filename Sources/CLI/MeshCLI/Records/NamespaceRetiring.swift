@@ -44,23 +44,15 @@ extension NamespaceCommand {
             let isRetired: Bool = known.policy.writers == .nobody
             let deletes: Bool = delete && known.retention != .dropped
             let hasWork: Bool = deletes ? try await hasRecords(client) : false
-            if isRetired, !hasWork { return Console.report("'\(name)' is already retired") }
+            if isRetired, !hasWork { return try reportRetired(known) }
             guard !delete || merge == .register || merge == .fields else {
                 throw Failure(
                     "'\(name)' is a \(merge.name) namespace, whose records cannot be deleted; retire it without --delete, or use 'meshctl namespace drop'"
                 )
             }
             let folder: KeyDirectory = try keys.folder(for: connection)
-            let root: RootDocument = try folder.root()
             // The new policy copies the old one's options, so check that the server forged none.
-            guard
-                (try? PolicyDocument(decoding: known.encoded, root: root))?.isValid(under: root)
-                    == true
-            else {
-                throw Failure(
-                    "the server's policy of '\(name)' is not signed by a valid key of this mesh; nothing was done. Sign it again with 'meshctl namespace set' and all of its options"
-                )
-            }
+            try verify(known, under: try folder.root())
             func sign(writers: NamespacePolicy.Writers, replacing heads: [PolicyDocument]) throws
                 -> PolicyDocument
             {
@@ -81,6 +73,27 @@ extension NamespaceCommand {
             if delete { try await deleteAllRecords(client) }
             _ = try await client.define(name, retirement.encoded)
             Console.report("'\(name)' is retired and no longer accepts writes")
+        }
+
+        private func reportRetired(_ known: PolicyDocument) throws {
+            // Scripts may repeat the command without the keys, so their absence is no failure.
+            guard let root = try? keys.unlockedFolder(for: connection).root() else {
+                return Console.report(
+                    "'\(name)' is already retired, says the server; verifying that needs the keys")
+            }
+            try verify(known, under: root)
+            Console.report("'\(name)' is already retired")
+        }
+
+        private func verify(_ known: PolicyDocument, under root: RootDocument) throws {
+            guard
+                (try? PolicyDocument(decoding: known.encoded, root: root))?.isValid(under: root)
+                    == true
+            else {
+                throw Failure(
+                    "the server's policy of '\(name)' is not signed by a valid key of this mesh; nothing was done. Sign it again with 'meshctl namespace set' and all of its options"
+                )
+            }
         }
 
         /// Whether any site has a live record. Throws unless every shard responds.

@@ -140,6 +140,8 @@ class FalseAnswers(Keys):
         relay = self.misreport("/v1/namespaces", corrupt)
         self.assertIn("not signed by a valid key", self.refusal("namespace", "retire", "menu", "--confirm=menu", relay))
         self.assertEqual(policy(self.centre, "menu")["writers"], "any")
+        self.centre.ctl("namespace", "retire", "menu", "--confirm=menu")
+        self.assertIn("not signed by a valid key", self.refusal("namespace", "retire", "menu", "--confirm=menu", relay))
 
     def test_a_retired_keys_policy_supplies_no_option_but_can_be_signed_again(self):
         self.mesh.namespace(self.centre, "menu", "register")
