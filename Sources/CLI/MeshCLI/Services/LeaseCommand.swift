@@ -81,7 +81,13 @@ struct LeaseCommand: AsyncParsableCommand {
             guard site.isAll, try await client.status().role == "central" else {
                 return [site.name]
             }
-            return try await client.sites().sites.map(\.site).sorted()
+            let open: Set<String> = Set(try await client.sites().sites.map(\.site))
+            let former: [PeerView] = try await client.peers().peers.filter { !$0.state.isMember }
+            for closed in Set(former.map(\.site)).subtracting(open).sorted() {
+                if try await client.leases(site: closed).leases.isEmpty { continue }
+                Console.report("the closed site \(closed) still has leases; see --site \(closed)")
+            }
+            return open.sorted()
         }
 
         private func label(_ lease: LeasesView.Lease) -> String {

@@ -123,7 +123,9 @@ def test_retiring_needs_every_server_of_the_site_and_closing_names_the_failed_ev
     centre.wait_for_states("b", "alive")
     closed = centre.ctl("site", "close", "york", "--keys=keys", "--confirm=york")
     assert "kitchen may leave events unhandled" in closed.stdout
+    assert "the closed site york still has leases" in centre.ctl("lease", "list", "--site=*").stderr
     centre.ctl(*retire, "--site=york")
+    assert "york" not in centre.ctl("lease", "list", "--site=*").stderr
     assert leases(centre, "--site=york") == []
 
 
