@@ -139,7 +139,7 @@ struct Meshd: ParsableCommand {
         try? SystemFile("/proc/self/comm", for: .write).write(Array("meshd".utf8))
         Allocator.configure()
         MemoryDumps.disable()
-        if ServerProcess.isReloadable { signal(SIGHUP, SIG_IGN) }
+        if ServerProcess.isReloadable { ReloadSignal.postpone() }
         // Make new files private to their owner.
         umask(0o077)
         try ChildProcess.followParent()

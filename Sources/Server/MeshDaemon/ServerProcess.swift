@@ -127,6 +127,7 @@ struct ServerProcess {
             ready()
             report("ready")
             ServiceManager.notifyReady()
+            ReloadSignal.raiseIfPostponed()
         }
         let declared = DeclaredSettings(
             source: source, given: settings.given, defaults: settings.defaults,
@@ -138,9 +139,14 @@ struct ServerProcess {
             await node.control.pingEngine()
             return node.disk.stallDuration
         }
-        let reloading =
-            Self.isReloadable
-            ? Task { [source] in await Self.handleReloads(of: node, logger, source) } : nil
+        var reloading: Task<Void, Never>?
+        if Self.isReloadable {
+            // The signal must be trapped before the server is ready and raises a postponed one.
+            let signals = await UnixSignalsSequence(trapping: .sighup)
+            reloading = Task { [source] in
+                await Self.handleReloads(signals, of: node, logger, source)
+            }
+        }
         let checking: Task<Void, Never> = Task(executorPreference: node.disk.readers) {
             await files.run(reportingTo: node.clients)
         }
@@ -158,9 +164,10 @@ struct ServerProcess {
 
     /// Restarts the node on each SIGHUP, unless the new settings are invalid.
     private static func handleReloads(
-        of node: MeshNode, _ logger: Logger, _ source: SettingsSource
+        _ signals: UnixSignalsSequence, of node: MeshNode, _ logger: Logger,
+        _ source: SettingsSource
     ) async {
-        for await _ in await UnixSignalsSequence(trapping: .sighup) {
+        for await _ in signals {
             // A further check could outlive the restart, and probe the ports that it needs.
             guard !node.needsRestart else { continue }
             if await mayRestart(with: source, logger) { node.requestRestart() }
