@@ -8,7 +8,7 @@ package struct DiscoveryFacts: Sendable {
     package struct Interface: Sendable {
         let name: String
         package var beaconsSent: UInt64 = 0
-        /// Why the last beacon could not be sent.
+        /// Why beacons cannot be sent or received.
         package var error: String?
         /// Time since the last beacon of another server, or else since discovery started.
         package var silence = Duration.zero
@@ -61,16 +61,13 @@ package struct DiscoveryFacts: Sendable {
     }
 
     private static func issues(on interface: Interface) -> [HealthIssue] {
-        var issues: [HealthIssue] = []
+        // A fault of this host explains any silence, so the network is not blamed.
         if let error = interface.error {
-            issues.append(
-                HealthIssue(.beaconSendFailed, interface.name, with: [.reason: .text(error)]))
+            return [HealthIssue(.beaconSendFailed, interface.name, with: [.reason: .text(error)])]
         }
-        if interface.beaconsSent >= 4, interface.silence > silenceMax, !interface.linked.isEmpty {
-            let names = interface.linked.sorted().joined(separator: ", ")
-            issues.append(
-                HealthIssue(.multicastBlocked, interface.name, with: [.servers: .text(names)]))
-        }
-        return issues
+        guard interface.beaconsSent >= 4, interface.silence > silenceMax, !interface.linked.isEmpty
+        else { return [] }
+        let names = interface.linked.sorted().joined(separator: ", ")
+        return [HealthIssue(.multicastBlocked, interface.name, with: [.servers: .text(names)])]
     }
 }

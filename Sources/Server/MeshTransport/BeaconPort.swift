@@ -54,7 +54,7 @@ package final class BeaconPort: Sendable {
         package var sent: UInt64 = 0
         /// The number of datagrams that could not be sent.
         package var lost: UInt64 = 0
-        /// The error of the last send; nil if it succeeded.
+        /// Why the last send failed, or the interface cannot send or receive at all.
         package var error: String?
     }
 
@@ -63,11 +63,12 @@ package final class BeaconPort: Sendable {
         let key: String
         let socket: DatagramSocket
         let destination: SocketAddress
+        let membership: Joined
         var traffic: Traffic
     }
 
     /// A group that a receiver has joined on an interface.
-    private struct Joined: Hashable {
+    private struct Joined: Hashable, Sendable {
         let name: String
         let index: Int
         let family: CInt
@@ -84,6 +85,22 @@ package final class BeaconPort: Sendable {
         var senders: [Sender] = []
         var joined: Set<Joined> = []
         var devices: [NIONetworkDevice] = []
+        /// Why an address family has no receiver.
+        var bindErrors: [CInt: String] = [:]
+        var joinErrors: [Joined: String] = [:]
+        /// The interfaces whose sender could not be opened.
+        var unopened: [Traffic] = []
+
+        var traffic: [Traffic] {
+            let opened: [Traffic] = senders.map { sender in
+                var traffic: Traffic = sender.traffic
+                let receiveError: String? =
+                    bindErrors[sender.membership.family] ?? joinErrors[sender.membership]
+                if traffic.error == nil { traffic.error = receiveError }
+                return traffic
+            }
+            return opened + unopened
+        }
     }
 
     private let group: any EventLoopGroup
@@ -100,7 +117,7 @@ package final class BeaconPort: Sendable {
         self.onReceive = onReceive
     }
 
-    package var traffic: [Traffic] { state.withLock { $0.senders.map(\.traffic) } }
+    package var traffic: [Traffic] { state.withLock { $0.traffic } }
 
     private static var allDevices: [NIONetworkDevice] { (try? System.enumerateDevices()) ?? [] }
 
@@ -145,12 +162,23 @@ package final class BeaconPort: Sendable {
         }
         for sender in stale { sender.socket.close() }
         let known = Set(state.withLock { $0.senders.map(\.key) })
+        var unopened: [Traffic] = []
         for device in devices {
-            guard let key = Self.key(device), !known.contains(key),
-                let sender = open(device, key: key)
-            else { continue }
-            state.withLock { $0.senders.append(sender) }
+            guard let key = Self.key(device), !known.contains(key) else { continue }
+            do {
+                guard let sender = try open(device, key: key) else { continue }
+                state.withLock { $0.senders.append(sender) }
+            } catch {
+                var traffic = Traffic(name: device.name, address: device.address?.ipAddress ?? "")
+                traffic.error = "cannot open a socket: \(Self.reason(for: error))"
+                unopened.append(traffic)
+            }
         }
+        state.withLock { $0.unopened = unopened }
+    }
+
+    private static func reason(for error: any Error) -> String {
+        (error as? IOError).map { String(cString: strerror($0.errnoCode)) } ?? "\(error)"
     }
 
     /// The key includes the index, which changes when an interface is recreated.
@@ -177,6 +205,7 @@ package final class BeaconPort: Sendable {
         let closed = state.withLock { state in
             let families = Set(state.joined.subtracting(current).map(\.family))
             state.joined = state.joined.filter { !families.contains($0.family) }
+            state.joinErrors = state.joinErrors.filter { current.contains($0.key) }
             return state.receivers.filter { receiver in
                 receiver.localAddress.map { families.contains($0.protocol.rawValue) } == true
             }
@@ -194,7 +223,8 @@ package final class BeaconPort: Sendable {
             guard let address = try? SocketAddress(ipAddress: host, port: settings.port),
                 !open.contains(address.protocol)
             else { continue }
-            let receiver = try? await bootstrap().channelInitializer { channel in
+            let family: CInt = address.protocol.rawValue
+            let binding: EventLoopFuture<any Channel> = bootstrap().channelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     let handler = DatagramHandler(
                         atMost: Self.readLimit,
@@ -202,8 +232,15 @@ package final class BeaconPort: Sendable {
                         onReceive: { self.receive($0) })
                     try channel.pipeline.syncOperations.addHandler(handler)
                 }
-            }.bind(to: address).get()
-            if let receiver { state.withLock { $0.receivers.append(receiver) } }
+            }.bind(to: address)
+            var failure: String?
+            do {
+                let receiver: any Channel = try await binding.get()
+                state.withLock { $0.receivers.append(receiver) }
+            } catch {
+                failure = "cannot listen on UDP port \(settings.port): \(Self.reason(for: error))"
+            }
+            state.withLock { $0.bindErrors[family] = failure }
         }
     }
 
@@ -223,23 +260,33 @@ package final class BeaconPort: Sendable {
             if state.withLock({ !$0.joined.insert(key).inserted }) {
                 try? await channel.leaveGroup(target, device: device).get()
             }
-            try? await channel.joinGroup(target, device: device).get()
+            var failure: String?
+            do {
+                try await channel.joinGroup(target, device: device).get()
+            } catch let error as IOError where error.errnoCode == EADDRINUSE {
+                // An alias of this interface has already joined.
+            } catch {
+                failure = "cannot join the group \(text): \(Self.reason(for: error))"
+            }
+            state.withLock { $0.joinErrors[key] = failure }
         }
     }
 
-    private func open(_ device: NIONetworkDevice, key: String) -> Sender? {
-        guard let address = device.address, let host = address.ipAddress else { return nil }
+    /// Returns nil for an address that needs no sender.
+    private func open(_ device: NIONetworkDevice, key: String) throws -> Sender? {
+        guard let address = device.address, let host = address.ipAddress,
+            let membership = Joined(device)
+        else { return nil }
         let isV4 = address.protocol == .inet
         // One IPv6 address per interface is enough, and only the link-local one always exists.
         if !isV4, !host.lowercased().hasPrefix("fe80") { return nil }
         let text = isV4 ? settings.v4 : settings.v6
         guard let text, let destination = try? SocketAddress(ipAddress: text, port: settings.port),
-            let any = try? SocketAddress(ipAddress: isV4 ? "0.0.0.0" : "::", port: 0),
-            // Binding to the group sets the source port without capturing unicast datagrams.
-            let socket = try? DatagramSocket(
-                boundTo: settings.sendsFromPort ? destination : any,
-                isShared: settings.sendsFromPort)
+            let any = try? SocketAddress(ipAddress: isV4 ? "0.0.0.0" : "::", port: 0)
         else { return nil }
+        // Binding to the group sets the source port without capturing unicast datagrams.
+        let socket = try DatagramSocket(
+            boundTo: settings.sendsFromPort ? destination : any, isShared: settings.sendsFromPort)
         if settings.sendsFromPort {
             // This socket is never read, so it should not receive multicast.
             _ =
@@ -259,10 +306,10 @@ package final class BeaconPort: Sendable {
                     && socket.set(level, IPV6_MULTICAST_HOPS, value: ttl)
                     && socket.set(level, IPV6_MULTICAST_LOOP, value: CInt(1))
             }
-        guard isSet else { return nil }
+        guard isSet else { throw IOError(errnoCode: errno, reason: "setsockopt") }
         return Sender(
             name: device.name, key: key, socket: socket, destination: destination,
-            traffic: Traffic(name: device.name, address: host))
+            membership: membership, traffic: Traffic(name: device.name, address: host))
     }
 
     private func receive(_ envelope: AddressedEnvelope<ByteBuffer>) {

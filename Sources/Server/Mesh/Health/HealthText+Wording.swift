@@ -94,7 +94,7 @@ extension HealthText {
         case .multicastBlocked: ("\(subject):\(text(.servers, " ")) can be reached but not heard, so something blocks multicast", "check IGMP snooping, access points and firewalls for UDP port 7375")
         case .noInterface: ("no interface with multicast is up", "check the cable and the address")
         case .interfaceMissing: ("discovery.interfaces names '\(subject)', which is not up", "check the cable and the address")
-        case .beaconSendFailed: ("\(subject): beacons cannot be sent\(reason)", "check the cable and the address")
+        case .beaconSendFailed: ("\(subject): beacons cannot be sent or received\(reason)", "check the cable and the address, and that no other program uses discovery.port")
         case .beaconUnreachable: ("\(issue.text(.servers) ?? "a server") announces \(subject), which cannot be reached\(reason)", "check the firewall of that host")
         case .hostRejected: ("\(subject)\(reason) (\(text(.cause, "")), \(counted("time") ?? "once"))", nil)
         case .inSync where issue.number(.count) != nil: ("\(subject) was last verified\(span(" ", " ago")), on \(counted("linked server") ?? "")", nil)

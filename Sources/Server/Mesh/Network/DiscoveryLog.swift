@@ -14,7 +14,7 @@ package struct DiscoveryLog: Sendable {
         package var sent: UInt64 = 0
         /// Beacons that could not be sent.
         package var lost: UInt64 = 0
-        /// The last error in sending; nil after a success.
+        /// Why the last send failed, or the interface cannot send or receive at all.
         package var error: String?
         /// This node's own beacons that looped back, which shows that multicast works on this host.
         package var own: UInt64 = 0

@@ -46,6 +46,14 @@ def test_discovery_shows_interfaces_and_sources(first):
     assert "INTERFACE" in table and "127.0.0.1" in table
 
 
+def test_discovery_reports_a_port_that_another_program_holds(first):
+    first.stop()
+    with socket.socket(type=socket.SOCK_DGRAM) as other:
+        other.bind(("0.0.0.0", PORT))
+        first.start()
+        first.wait_for_output("discovery", f"cannot listen on UDP port {PORT}: Address already in use")
+
+
 def test_a_flood_of_beacons_is_left_to_the_kernel(first):
     with socket.socket(type=socket.SOCK_DGRAM) as sender:
         sender.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton("127.0.0.1"))
