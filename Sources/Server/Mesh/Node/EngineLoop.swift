@@ -7,6 +7,7 @@ internal import MeshHealth
 internal import MeshLink
 internal import MeshMembership
 internal import MeshRuntime
+internal import MeshStore
 internal import MeshTrust
 internal import NIOCore
 
@@ -15,6 +16,7 @@ struct EngineLoop {
     let handle: EngineHandle
     let host: ServerHost
     let own: Certificate
+    let revoked: RevokedSet
     let content: ContentQueue
     let shards: ShardService
     let counters: NodeCounters
@@ -153,6 +155,8 @@ struct EngineLoop {
         for more in [engine.counters.named, engine.membership.counters.byName, content.counters] {
             counts.merge(more, uniquingKeysWith: +)
         }
+        // The centre may have discarded the confirmed writes of a server that it has expelled.
+        let unsent = revoked.contains(own) ? nil : engine.unsent(now: now)
         return NodeSnapshot(
             at: now, peers: engine.peers, overdue: engine.overdue(at: now),
             members: engine.membership.byNode, syncStates: engine.syncStates,
@@ -163,7 +167,7 @@ struct EngineLoop {
             successor: engine.successor(of: own), reusedTickets: engine.reusedTickets,
             unapproved: engine.approvals.waiting(now), locked: engine.lockedServers(now),
             keyHolders: engine.keyHolders, counters: counts, discovery: host.network.discoveryLog,
-            centre: engine.centreReach(now: now), unsent: engine.unsent(now: now),
+            centre: engine.centreReach(now: now), unsent: unsent,
             missing: engine.missing, carriedSites: engine.carriedSites)
     }
 }

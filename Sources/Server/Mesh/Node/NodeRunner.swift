@@ -171,8 +171,8 @@ struct NodeRunner: Sendable {
         let driver = parts.runtime.makeDriver(settings) { .random(in: .min ... .max) }
         EngineLoop(
             handle: parts.engine, host: host, own: store.reader.identity.certificate,
-            content: parts.content, shards: parts.shards, counters: parts.counters,
-            clock: parts.clock
+            revoked: store.reader.revoked, content: parts.content, shards: parts.shards,
+            counters: parts.counters, clock: parts.clock
         ).start(driver, on: loop, stopped: stopped)
     }
 

@@ -143,6 +143,7 @@ def test_a_revoked_server_is_told_why_and_only_its_earlier_writes_remain(centre,
     eventually(lambda: one.attempt("why", "one").stdout.startswith("revoked:"), "the server to learn it")
     assert problem(one.put("menu/later")) == (403, "revoked")
     assert one.get("menu/one").body == b"x"
+    assert "unsent" not in one.admin("GET", "/v1/status").json()
     assert "was revoked and can no longer" in one.attempt("peers").stdout
     # The inventory keeps the revoked key from rewriting its log before the cutoff.
     eventually(lambda: all(b"vnd.mesh.inventory" in n.get("_inventory").body for n in (centre, two)), "the inventory")
