@@ -6,6 +6,8 @@ package enum LocalStateKind: String, CaseIterable, Sendable {
     case address
     /// A node's leave message.
     case departure
+    /// When that message first arrived.
+    case departureTime
     /// A replaced node that has not been heard since its replacement was revoked.
     case silence
     /// The first node that was seen to use an enrolment ticket.

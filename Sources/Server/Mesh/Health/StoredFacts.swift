@@ -23,6 +23,7 @@ struct StoredFacts: Sendable {
     private(set) var standbys: StandbyCount?
     private var revocations: [Revocation] = []
     private var revokedCount = 0
+    private var departureTimes: [NodeID: UInt64] = [:]
 
     init() {}
 
@@ -53,19 +54,34 @@ struct StoredFacts: Sendable {
         revokedCount = certificates.count { store.revoked.contains($0) }
         revocations =
             revokedCount == last.revokedCount ? last.revocations : try store.allRevocations()
+        if revokedCount > 0 {
+            departureTimes =
+                store.attempt("read when servers left", store.peers.departureTimes) ?? [:]
+        }
     }
 
     func revocationReason(of certificate: Certificate) -> String? {
         revocations.first { $0.applies(to: certificate) }?.reason
     }
 
-    /// The servers that were revoked after a time, except at sites that have been closed.
+    /// The servers that were revoked after a time, except at sites that have been closed, or where
+    /// another server has left since.
     func revoked(afterMilliseconds time: UInt64) -> Set<NodeID> {
-        let recent = Set(revocations.filter { $0.created > time }.map(\.node))
+        let recent: [NodeID: UInt64] = Dictionary(
+            revocations.filter { $0.created > time }.map { ($0.node, $0.created) },
+            uniquingKeysWith: min)
         guard !recent.isEmpty else { return [] }
         let closing = Set(revocations.filter { $0.reason == siteClosureReason }.map(\.node))
-        let closed = Set(certificates.filter { closing.contains($0.node) }.map(\.ticket.site))
-        return recent.subtracting(
-            certificates.filter { closed.contains($0.ticket.site) }.map(\.node))
+        var lastDeparture: [String: UInt64] = [:]
+        for certificate in certificates {
+            let node: NodeID = certificate.node
+            let left: UInt64 = closing.contains(node) ? .max : departureTimes[node] ?? 0
+            let site: String = certificate.ticket.site
+            lastDeparture[site] = max(lastDeparture[site] ?? 0, left)
+        }
+        let last: [Certificate] = certificates.filter {
+            (recent[$0.node] ?? 0) > (lastDeparture[$0.ticket.site] ?? 0)
+        }
+        return Set(last.map(\.node))
     }
 }

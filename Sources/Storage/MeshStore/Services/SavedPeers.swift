@@ -18,10 +18,23 @@ package struct SavedPeers: Sendable {
 
     /// Stores a node's leave message; nil deletes it when the node is back.
     package func recordDeparture(of node: NodeID, message: [UInt8]?) throws {
+        // Every start stores the message again, which must not change its time.
+        if try localState.all(.departure, named: [node.array]).first?.value == message { return }
+        var time = WireWriter()
+        time.u64(wallMilliseconds())
+        try localState.put(.departureTime, node.array, value: message == nil ? nil : time.bytes)
         try localState.put(.departure, node.array, value: message)
     }
 
     package func departures() throws -> [NodeID: [UInt8]] { try byNode(.departure) }
+
+    /// When this node learned of each departure, in milliseconds since 1970.
+    package func departureTimes() throws -> [NodeID: UInt64] {
+        try byNode(.departureTime).mapValues {
+            var reader = WireReader($0)
+            return try reader.u64()
+        }
+    }
 
     /// Stores the last presence of a replaced node whose replacement is revoked; nil deletes it.
     package func recordSilence(of node: NodeID, presence: [UInt8]?) throws {

@@ -118,10 +118,22 @@ def test_a_running_shop_stays_open_while_one_server_is_off(centre, one):
     for _ in range(2):
         assert "s1/two is unreachable" in refusal(centre.attempt(*close), ExitCode.DEGRADED)
     assert one.put("menu/later").status == 201
-    assert revoke(centre, "s1/two", "--reason=the site was closed", "--confirm=two").returncode == ExitCode.SUCCESS
+    assert revoke(centre, "s1/two", "--confirm=two").returncode == ExitCode.SUCCESS
     assert "s1 is closed" in centre.ctl(*close).stderr
     assert centre.get("menu/later").status == 200
+    eventually(lambda: centre.attempt("sites").stdout == "1 site is healthy\n", "the end of the vacancy")
+    centre.kill()
+    centre.start()
     assert centre.ctl("sites").stdout == "1 site is healthy\n"
+
+
+def test_a_site_is_vacant_if_its_last_server_is_revoked_after_another_left(centre, one, two):
+    one.ctl("leave")
+    centre.wait_for_states("one", "left")
+    assert revoke(centre, "s1/two", "--confirm=two").returncode == ExitCode.SUCCESS
+    centre.kill()
+    centre.start()
+    assert "s1/two was revoked, so its site has no server" in centre.attempt("sites").stdout
 
 
 def test_the_only_replica_cannot_leave(centre):
