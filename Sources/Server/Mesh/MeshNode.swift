@@ -50,7 +50,7 @@ public final class MeshNode: Sendable {
             configuration, backend: backend, key: key, logger: logger, clock: clock)
         let (store, engine) = (parts.store, parts.engine)
         (fleet, shards, activity) = (parts.fleet, parts.shards, parts.activity)
-        knownSites = KnownSites(store: store.reader, shards: shards)
+        knownSites = KnownSites(store: store.reader, shards: shards, engine: engine)
         records = RecordService(
             writer: store.writer, writes: parts.runtime.writes, sites: knownSites)
         let fileWriter = FileWriter(

@@ -44,6 +44,8 @@ final class EngineHandle: Sendable {
     private static let lazyItemsMax: Int = 64
 
     private let state = Mutex(State())
+    /// The servers that have left, were replaced or were revoked, as of `publishMembership`.
+    let departed: Mutex<Set<NodeID>> = Mutex([])
 
     /// - Parameter isLazy: whether the input may wait for the next one that wakes the loop.
     /// - Returns: false once the node stops.

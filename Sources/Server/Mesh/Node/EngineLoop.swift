@@ -10,6 +10,7 @@ internal import MeshRuntime
 internal import MeshStore
 internal import MeshTrust
 internal import NIOCore
+internal import Synchronization
 
 /// Steps the engine on the event loop of the links, and responds to queries about its state.
 struct EngineLoop {
@@ -87,6 +88,7 @@ struct EngineLoop {
 
     private func publishMembership(_ engine: Engine) {
         let summary = engine.membership.summary
+        handle.departed.withLock { $0 = summary.departed }
         let owned = shards.update(engine.partitions, gateway: engine.membership.gateway)
         if let reading = engine.clockReading(now: clock.now) { content.setClock(reading) }
         content.tick(summary.neighbours, gone: summary.departed, owned: owned) {

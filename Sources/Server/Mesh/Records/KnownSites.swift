@@ -6,22 +6,23 @@ internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
-/// Detects a mistyped or forgotten site in a request to the centre.
+/// Detects a mistyped, forgotten or closed site in a request to the centre.
 ///
-/// Neither is refused: an operator may prepare a site's records before its first server joins, and
+/// None is refused: an operator may prepare a site's records before its first server joins, and
 /// the centre has records of its own. Its methods may read the database.
 package final class KnownSites: Sendable {
     private let store: StoreReader
     private let shards: ShardService
     private let ticket: Ticket
-    /// Caches the sites of all certificates. A site never becomes unknown again.
-    private let names = Mutex<Set<String>>([])
+    private let engine: EngineHandle
+    /// Caches the servers of each site. It is read again before any warning.
+    private let servers: Mutex<[String: [NodeID]]> = Mutex([:])
     private let hasOtherSites: Atomic<Bool>
     /// The latest version of the certificates that was searched for another site.
     private let searchedVersion: Atomic<Int> = Atomic(-1)
 
-    init(store: StoreReader, shards: ShardService) {
-        (self.store, self.shards) = (store, shards)
+    init(store: StoreReader, shards: ShardService, engine: EngineHandle) {
+        (self.store, self.shards, self.engine) = (store, shards, engine)
         ticket = store.identity.certificate.ticket
         hasOtherSites = Atomic(ticket.shard != nil)
     }
@@ -63,15 +64,28 @@ package final class KnownSites: Sendable {
 
     /// A warning if no server of `site` has joined the mesh.
     package func warning(about site: String?) throws -> String? {
-        // Only central servers hold other sites' records, and an invalid name gets an error.
-        guard let site, isCentral, Name.isValid(site),
-            !names.withLock({ $0.contains(site) }),
-            shards.serves(site)
-        else { return nil }
-        let all = Set(try store.certificates.all().map(\.ticket.site))
-            .union([ticket.site, ticket.defaultSite])
-        names.withLock { $0 = all }
-        if all.contains(site) { return nil }
+        guard let site, try serversOf(site, where: { $0.isEmpty }) else { return nil }
         return "no server of site '\(site)' has joined yet; check the name with 'meshctl sites'"
+    }
+
+    /// A warning for a write to a site whose servers have all left or been revoked.
+    package func warning(aboutClosed site: String) throws -> String? {
+        let isClosed: Bool = try serversOf(site) { nodes in
+            engine.departed.withLock { $0.isSuperset(of: nodes) }
+        }
+        return isClosed
+            ? "site '\(site)' has no server any more, so only the centre has this write" : nil
+    }
+
+    /// Whether the servers of another site that this server serves meet a condition.
+    private func serversOf(_ site: String, where condition: ([NodeID]) -> Bool) throws -> Bool {
+        // Only central servers hold other sites' records, and an invalid name gets an error.
+        guard isCentral, !isOwn(site), Name.isValid(site),
+            condition(servers.withLock { $0[site] ?? [] }), shards.serves(site)
+        else { return false }
+        let all: [String: [NodeID]] = Dictionary(
+            try store.certificates.all().map { ($0.ticket.site, [$0.node]) }, uniquingKeysWith: +)
+        servers.withLock { $0 = all }
+        return condition(all[site] ?? [])
     }
 }

@@ -179,6 +179,7 @@ final class WriteResource: Sendable {
             if site != nil, call.access.isGuest { throw Problem(.badSite, warning) }
             return warning
         }
+        if let site, let warning = try sites.warning(aboutClosed: site) { return warning }
         guard let site, !sites.isOwn(site), let ack = call.request.parameter("ack"),
             case .site = AckLevel(name: ack)
         else { return nil }

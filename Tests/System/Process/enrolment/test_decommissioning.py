@@ -91,7 +91,7 @@ def test_closing_a_site_succeeds_after_all_its_servers_left(centre):
 
 
 def test_closing_a_running_shop_brings_its_last_orders_to_the_centre(centre):
-    centre.namespace("orders", audience="site", writers="site")
+    centre.namespace("orders", audience="site", writers="any")
     gateway = centre.add("a", "s1")
     shop = [gateway, gateway.add("b", "s1")]
     centre.wait_for_healthy_sites(2)
@@ -105,6 +105,12 @@ def test_closing_a_running_shop_brings_its_last_orders_to_the_centre(centre):
     assert [order for order in orders if centre.get(f"{order}?site=s1").status != 200] == []
     assert centre.states("a") + centre.states("b") == ["left", "left"]
     assert [server.process.wait(60) for server in shop] == [ExitCode.SUCCESS] * 2
+
+    def warning(method, body=None):
+        return centre.admin(method, "/v1/records/orders/late?site=s1", body).headers.get("Mesh-Warning", "")
+
+    eventually(lambda: "has no server any more" in warning("PUT", b"x"), "the warning about the closed site")
+    assert warning("GET") == ""
 
 
 def test_a_running_shop_stays_open_while_one_server_is_off(centre, one):
