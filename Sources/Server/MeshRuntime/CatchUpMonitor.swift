@@ -39,7 +39,8 @@ final class CatchUpMonitor: Sendable {
     private let store: StoreReader
     private let scheduler: any RuntimeScheduler
     private let markerFile: any CatchUpMarker
-    private let hasConfiguredSeeds: Bool
+    /// Whether the settings or the data directory show that other servers exist.
+    private let expectsPeers: Bool
     private let holes: HoleMonitor
     private let progress: Mutex<Progress> = Mutex(Progress())
     private let isPassPending: Atomic<Bool> = Atomic(false)
@@ -62,13 +63,13 @@ final class CatchUpMonitor: Sendable {
     /// Decides whether the database has to catch up. This blocks on the disk.
     init(
         writer: StoreWriter, scheduler: any RuntimeScheduler, markerFile: any CatchUpMarker,
-        hasConfiguredSeeds: Bool
+        expectsPeers: Bool
     ) {
         store = writer.reader
         holes = HoleMonitor(writer: writer)
         self.scheduler = scheduler
         self.markerFile = markerFile
-        self.hasConfiguredSeeds = hasConfiguredSeeds
+        self.expectsPeers = expectsPeers
         for step in [loadMarker, blockRightsIfStale, confirmUnsharedScopes, save] {
             do { try step() } catch { lastFailure.withLock { $0 = error } }
         }
@@ -263,7 +264,7 @@ final class CatchUpMonitor: Sendable {
         // A database without policies has not received the other servers' certificates either. In
         // that case, assume that other servers exist if any peer address is known.
         if try scopes.hasPolicies() { return true }
-        return try !hasConfiguredSeeds && store.identity.seeds.isEmpty
+        return try !expectsPeers && store.identity.seeds.isEmpty
             && store.peers.addresses().isEmpty
     }
 

@@ -42,11 +42,11 @@ package final class NodeRuntime: Sendable {
     /// This blocks on the disk. It must return before the store takes a request.
     package init(
         store: Store, scheduler: any RuntimeScheduler, marker: any CatchUpMarker,
-        hasConfiguredSeeds: Bool = false
+        expectsPeers: Bool = false
     ) {
         catchUpMonitor = CatchUpMonitor(
             writer: store.writer, scheduler: scheduler, markerFile: marker,
-            hasConfiguredSeeds: hasConfiguredSeeds)
+            expectsPeers: expectsPeers)
         (self.store, self.scheduler) = (store, scheduler)
         writes = WriteCoordinator(writer: store.writer, scheduler: scheduler)
         requests = StoreRequestQueue(writer: store.writer, scheduler: scheduler)

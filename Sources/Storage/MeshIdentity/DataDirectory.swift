@@ -84,6 +84,12 @@ package struct DataDirectory: Sendable {
         try save(Array("left\n".utf8), as: "left")
     }
 
+    /// Whether this central server has known another server. Unlike the peers' certificates and
+    /// addresses, this outlasts the database.
+    package var hasHadPeers: Bool { hasFile("has-peers") }
+
+    package func markHasPeers() throws { try save([], as: "has-peers") }
+
     /// Creates a node's keys and certificate from an enrolment ticket, without using the network.
     ///
     /// - Throws: `DirectoryError.unusable` if the directory already has a certificate or database.

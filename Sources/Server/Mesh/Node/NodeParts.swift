@@ -61,7 +61,7 @@ final class NodeParts: Sendable {
             clock: clock, engine: engine, links: connections, loop: group.next())
         runtime = NodeRuntime(
             store: store, scheduler: scheduler, marker: CatchUpFile(in: configuration.directory),
-            hasConfiguredSeeds: !configuration.seeds.isEmpty)
+            expectsPeers: !configuration.seeds.isEmpty || configuration.directory.hasHadPeers)
         lifecycle = Lifecycle(clock: clock)
         identity = IdentityUpdater(
             directory: configuration.directory, storage: storage, store: store.reader, files: files,

@@ -24,7 +24,8 @@ struct NodeRunner: Sendable {
         self.parts = parts
         storageMonitor = StorageMonitor(
             storage: parts.storage, writer: parts.store.writer, index: parts.queryEngine.index,
-            lifecycle: parts.lifecycle, logger: parts.logger)
+            directory: parts.configuration.directory, lifecycle: parts.lifecycle,
+            logger: parts.logger)
         fleetRecorder = FleetRecorder(
             writer: parts.store.writer, directory: parts.configuration.directory,
             logger: parts.logger)

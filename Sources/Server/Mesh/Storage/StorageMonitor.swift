@@ -6,6 +6,7 @@ internal import MeshIndex
 internal import MeshRules
 internal import MeshRuntime
 internal import MeshStore
+internal import MeshTrust
 
 /// Maintains a running node's storage, and restarts the node to rebuild a corrupt database. It
 /// recounts what a rebuild lost, and logs retried writes that arrived too late to be deduplicated.
@@ -18,6 +19,7 @@ struct StorageMonitor {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
     let index: FieldIndex
+    let directory: DataDirectory
     let lifecycle: Lifecycle
     let logger: Logger
 
@@ -47,6 +49,7 @@ struct StorageMonitor {
         var transactions = store.transactionCount
         var nextRecount: Instant = scheduler.now
         var unverified = 0
+        var certificatesVersion: Int?
         await scheduler.run(every: Self.interval) {
             // Neither housekeeping nor a rebuild can succeed on a disk that accepts no writes.
             guard store.suspension == nil, !lifecycle.shouldStop else { return }
@@ -58,6 +61,10 @@ struct StorageMonitor {
             index.maintain()
             writer.retries.reconcileDeferred()
             logUnverifiedRetries(since: &unverified)
+            if certificatesVersion != store.certificates.version {
+                certificatesVersion = store.certificates.version
+                store.attempt("note that this server has peers", notePeers)
+            }
             storage.recoveryStatus.dismissIfRemoved()
             if nextRecount <= scheduler.now, !storage.recoveryStatus.awaitsRefill {
                 nextRecount = scheduler.now.advanced(by: Self.recountInterval)
@@ -68,6 +75,12 @@ struct StorageMonitor {
         } onFailure: {
             logger.log(.housekeepingFailed, "Database housekeeping failed: \($0)")
         }
+    }
+
+    /// Keeps a centre that loses its whole database from taking itself for a new mesh.
+    private func notePeers() throws {
+        guard store.identity.certificate.ticket.isCentral, !directory.hasHadPeers else { return }
+        if try store.certificates.latest().count > 1 { try directory.markHasPeers() }
     }
 
     private func logUnverifiedRetries(since logged: inout Int) {

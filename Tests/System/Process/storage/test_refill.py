@@ -391,6 +391,16 @@ class Access(SiteTestCase):
         new.start()
         self.assertEqual([self.status(new, token) for token in (self.valid, "unknown")], [200, 503])
 
+    def test_a_centre_that_has_lost_its_database_is_not_ready_until_a_shop_has_filled_it(self):
+        eventually((self.centre.data / "has-peers").exists, "the centre to note its peers")
+        self.stop(self.centre, *self.site)
+        for file in self.centre.data.glob("mesh.sqlite*"):
+            file.unlink()
+        self.centre.start()
+        self.assertEqual(self.centre.http("GET", "/readyz").status, 503)
+        self.start(*self.site)
+        eventually(lambda: self.centre.http("GET", "/readyz").status == 200, "the first fill")
+
     def test_a_server_that_is_cut_off_serves_unless_it_has_lost_tokens(self):
         backup = self.back_up(self.high)
         self.revoke()
