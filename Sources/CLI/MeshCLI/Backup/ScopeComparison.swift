@@ -44,7 +44,7 @@ struct ScopeComparison {
     let merge: MergeKind
     let erasures: ErasureSet
 
-    /// Calls `visit` for each key. A key that was erased counts as absent from the backup.
+    /// Calls `visit` for each key. An erased version counts as absent from the backup.
     ///
     /// - Returns: How many keys of the backup have been erased, and how many have expired.
     func run(visit: (KeyDifference) throws -> Void) async throws -> (erased: Int, expired: Int) {
@@ -81,12 +81,15 @@ struct ScopeComparison {
         let states = try backup.reader.list(
             scope, prefix: Array(prefix.utf8), after: after.map { try RecordKey($0) },
             limit: Self.pageSize)
-        let page = states.map { state in
-            KeyValues(
+        let page: [KeyValues] = states.map { saved in
+            let kept = saved.stored.filter { !erasures.covers($0.record, at: $0.dot) }
+            let isWhole: Bool = kept.count == saved.stored.count
+            let state: KeyState = isWhole ? saved : KeyState(saved.key, kept)
+            return KeyValues(
                 key: state.key.utf8,
                 values: state.listed.map {
                     KeyValues.Value(contentType: $0.record.contentType, body: $0.record.body)
-                }, isErased: state.stored.contains { erasures.covers($0.record, at: $0.dot) },
+                }, isErased: !isWhole && state.value == nil,
                 secondsLeft: state.lifetime.map { Self.secondsLeft(of: $0.last) })
         }
         return (page, states.count == Self.pageSize ? states.last?.key.description : nil)

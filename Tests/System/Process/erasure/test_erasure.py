@@ -191,6 +191,24 @@ class TestErasingKeys:
         assert {one["key"]: one["value"] for one in records} == {"deleted": "old", "rewritten": "new"}
         assert "leaving out 2 erased keys of guests@all" in result.stderr
 
+    def test_restoring_a_partly_erased_object_brings_back_its_later_fields(self, fleet):
+        fleet.namespace("cards", merge="fields", audience="site")
+        put(fleet.shop, "cards/eve", {"erased": 1})
+        eventually(lambda: status(fleet.centre, "cards/eve?site=s1") == FOUND, "the card")
+        fleet.shop.stop()
+        fleet.erase("cards", "eve", "--yes")
+        fleet.centre.stop()
+        fleet.link(fleet.shop)
+        put(fleet.shop, "cards/eve", {"erased": 1, "later": 2})
+        backup = fleet.sandbox.path / "cards.tar"
+        fleet.shop.ctl("backup", backup)
+        fleet.shop.stop()
+        fleet.centre.start()
+        fleet.centre.ctl("restore", backup, "--namespace=cards", "--site=s1", "--yes")
+        restored = fleet.centre.http("GET", "/v1/records/cards/eve?site=s1").json()
+        fleet.link(fleet.shop)
+        assert restored == {"later": 2}
+
     @pytest.fixture(scope="class")
     def notes(self, fleet):
         """The shop and the centre each have a note about Carol."""
