@@ -216,9 +216,7 @@ package struct Engine {
         case .pong(let number):
             keepAlive.receive(pong: number, on: link, membership: &membership, now: now, &out)
             if !link.isMultiplexed { replicator.receiveOrderedPong(on: link, now: now) }
-        case .clock(let time):
-            clock.receive(
-                time: time, on: link, keepAlive: &keepAlive, membership: membership, now: now)
+        case .clock(let time): clock.receive(time, on: link, &keepAlive, in: membership, now: now)
         case .metered:
             links.markMetered(link)
             keepAlive.markMetered(link)
@@ -548,8 +546,7 @@ package struct Engine {
         admit(stored.certificate, now)
         topology.dialler.restore(stored.certificate.node, at: stored.address, now: now)
         reportGossip.restore(stored, mesh: membership.identity.mesh, now: now)
-        membership.restoreDeparture(of: stored, now: now)
-        roster.restoreSilence(of: stored, in: &membership, now: now)
+        roster.restoreAbsence(of: stored, in: &membership, now: now)
     }
 
     private mutating func didVerify(_ certificate: Certificate?, on id: LinkID, _ now: Instant) {

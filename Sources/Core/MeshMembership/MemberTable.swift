@@ -131,7 +131,8 @@ struct MemberTable: Sendable {
     }
 
     /// Freezes the state of a member whose name another node has taken.
-    mutating func retire(_ node: NodeID) {
+    mutating func retire(_ node: NodeID, last: Presence?) {
+        if members[node]?.presence == nil { members[node]?.presence = last }
         guard let version = members[node]?.version else { return }
         members[node]?.isStateFrozen = true
         members[node]?.versionAtRetirement = version

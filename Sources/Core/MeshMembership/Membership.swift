@@ -150,10 +150,12 @@ package struct Membership: Sendable {
     }
 
     /// Marks a member as left, whatever it announces, because another node has taken its name.
-    package mutating func retire(_ node: NodeID, now: Instant) {
+    ///
+    /// - Parameter last: its stored presence, which must not pass for news when peers gossip it.
+    package mutating func retire(_ node: NodeID, last: Presence? = nil, now: Instant) {
         guard table[node]?.isStateFrozen == false else { return }
         transition(node, to: .left, now: now)
-        table.retire(node)
+        table.retire(node, last: last)
     }
 
     /// Undoes `retire`. The member becomes alive if it is linked or has sent a presence since it
@@ -166,17 +168,6 @@ package struct Membership: Sendable {
         guard table.reinstate(node) else { return }
         transition(node, to: .alive, now: now)
         reassessRemote(node, now: now)
-    }
-
-    /// After a restart, returns a member to the state in which `reinstate` left it.
-    ///
-    /// - Parameter last: its presence at that time, which must not pass for news in gossip.
-    package mutating func restoreSilent(_ node: NodeID, last: Presence?, now: Instant) {
-        guard let member = table[node], member.presence == nil else { return }
-        if let last, last.node == node, last.isAuthentic(in: identity.mesh) {
-            table.setPresence(last)
-        }
-        transition(node, to: .left, now: now)
     }
 
     /// Expels a member. Nothing that it announces changes its state afterwards.

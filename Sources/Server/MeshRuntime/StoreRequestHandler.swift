@@ -75,10 +75,8 @@ package struct StoreRequestHandler {
             store.attempt("save a peer's departure") {
                 try store.peers.recordDeparture(of: node, message: message)
             }
-        case .saveSilence(let node, let presence):
-            store.attempt("save that a replaced peer is silent") {
-                try store.peers.recordSilence(of: node, presence: presence)
-            }
+        case .saveSilence(let node, let last):
+            store.attempt("save a silence") { try store.peers.recordSilence(of: node, last: last) }
         case .restoreRights(let node): writer.restoreRights(of: node)
         case .rewriteUnsigned(let sites): writer.rewriteUnsigned(exceptOf: sites)
         case .saveReports(let reports, let delivered):

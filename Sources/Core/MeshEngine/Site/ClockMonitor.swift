@@ -48,7 +48,7 @@ struct ClockMonitor {
 
     /// Records a peer's time, in milliseconds since 1970.
     mutating func receive(
-        time: UInt64, on link: Link, keepAlive: inout KeepAlive, membership: Membership,
+        _ time: UInt64, on link: Link, _ keepAlive: inout KeepAlive, in membership: Membership,
         now: Instant
     ) {
         keepAlive.receive(clock: time, ours: host.wall(now: now), on: link.id)

@@ -88,14 +88,18 @@ struct Roster {
         for certificate in stored.earlier { _ = recordTicketUse(certificate, &out) }
     }
 
-    mutating func restoreSilence(
+    /// Restores that a member has left, or was silent when it regained its name.
+    mutating func restoreAbsence(
         of stored: KnownNode, in membership: inout Membership, now: Instant
     ) {
+        membership.restoreDeparture(of: stored, now: now)
         guard let bytes = stored.silence else { return }
+        let node: NodeID = stored.certificate.node
+        silent.insert(node)
+        guard names.hasName(node) else { return }
         var reader = WireReader(bytes)
-        silent.insert(stored.certificate.node)
-        membership.restoreSilent(
-            stored.certificate.node, last: try? Presence(from: &reader), now: now)
+        membership.retire(node, last: try? Presence(from: &reader), now: now)
+        membership.reinstate(node, now: now)
     }
 
     /// Makes the holder of a verified certificate a member. Call `assignName` next.

@@ -37,7 +37,7 @@ package struct SavedPeers: Sendable {
     }
 
     /// Stores the last presence of a replaced node whose replacement is revoked; nil deletes it.
-    package func recordSilence(of node: NodeID, presence: [UInt8]?) throws {
+    package func recordSilence(of node: NodeID, last presence: [UInt8]?) throws {
         try localState.put(.silence, node.array, value: presence)
     }
 

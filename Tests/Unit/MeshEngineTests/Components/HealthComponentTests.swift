@@ -43,9 +43,7 @@ import Testing
         clock.read(wall: 1000, links: f.links, keepAlive: &keepAlive, now: f.now, &f.out)
         func check(afterReceiving time: UInt64? = nil) -> Bool {
             if let time {
-                clock.receive(
-                    time: time, on: gateway, keepAlive: &keepAlive, membership: f.membership,
-                    now: f.now)
+                clock.receive(time, on: gateway, &keepAlive, in: f.membership, now: f.now)
             }
             clock.evaluate(
                 links: f.links, keepAlive: &keepAlive, membership: f.membership, now: f.now, &f.out)
