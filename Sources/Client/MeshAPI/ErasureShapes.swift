@@ -44,6 +44,8 @@ public struct ErasurePreview: Codable, Sendable {
         public var examples: [String] = []
         /// Log cutoffs that extend the erasure to versions with timestamps after its time.
         public var places: [Place] = []
+        /// How many logs with timestamps in the future do not fit into `places`; nil if all do.
+        public var omittedPlaces: Int?
         /// How many servers hold the scope.
         public var holders = 0
         /// Those of them, as `SITE/NAME`, that need an upgrade before they can erase.

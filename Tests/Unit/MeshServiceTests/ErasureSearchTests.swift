@@ -35,4 +35,17 @@ import Testing
         let generations: [String] = preview.scopes.flatMap(\.places).map(\.life)
         #expect(generations.sorted() == ["100000000", "200000000"])
     }
+
+    @Test(arguments: [0, 3])
+    func `counts the logs with future timestamps that do not fit`(excess: Int) throws {
+        let node: NodeID = try TestMesh().identity("shop").certificate.node
+        let futureDated: [Dot] = (1...Erasure.cutoffsMax + excess).map {
+            Dot(author: Author(node: node, generation: WriterGeneration(UInt64($0))), sequence: 2)
+        }
+        var collector = ErasureSearch.CutoffCollector(cutoffNeededAfter: 0)
+        collector.required[futureDated[0].author] = 1
+        let (cutoffs, omitted) = try collector.cutoffs([], futureDated: futureDated)
+        #expect(cutoffs == Array(futureDated.prefix(Erasure.cutoffsMax)))
+        #expect(omitted == excess)
+    }
 }

@@ -204,6 +204,12 @@ struct Erase: KeyedCommand {
         if !unmatched.isEmpty {
             Console.report("no match on this server: \(Console.abbreviated(unmatched))")
         }
+        for matches in scopes {
+            guard let omitted = matches.omittedPlaces else { continue }
+            Console.report(
+                "warning: \(matches.scope) has more logs with future timestamps than an erasure can name; expired entries of \(omitted) of them can survive in archives and backups"
+            )
+        }
         let tooOld = Set(scopes.flatMap(\.tooOld)).sorted()
         if !tooOld.isEmpty {
             Console.report(

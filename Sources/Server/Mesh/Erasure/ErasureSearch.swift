@@ -70,8 +70,10 @@ struct ErasureSearch {
             guard matches.keys > 0 || scope == alwaysReported else { continue }
             let heads = try store.read { try $0.heads(in: scope, limit: .max) }
             let futureDated: [Dot] = try writer.purges.futureDatedDots(in: scope)
+            let (cutoffs, omitted) = try collector.cutoffs(heads, futureDated: futureDated)
             // The API calls a cutoff a "place". `life` identifies one of the node's logs.
-            matches.places = try collector.cutoffs(heads, futureDated: futureDated).map {
+            matches.omittedPlaces = omitted > 0 ? omitted : nil
+            matches.places = cutoffs.map {
                 ErasurePreview.Place(
                     node: $0.author.node.description,
                     life: String($0.author.generation.value, radix: 16),
@@ -113,7 +115,7 @@ struct ErasureSearch {
         }
     }
 
-    private struct CutoffCollector {
+    struct CutoffCollector {
         /// A version with a later timestamp may look newer than the erasure, and needs a cutoff.
         let cutoffNeededAfter: UInt64
         var required: [Author: UInt64] = [:]
@@ -129,13 +131,16 @@ struct ErasureSearch {
             required[version.dot.author] = highestSeen[version.dot.author]
         }
 
-        /// Returns the required cutoffs, and as many precautionary cutoffs as an erasure can hold.
+        /// Returns the required cutoffs and as many others as an erasure can hold, and how many of
+        /// the logs in `futureDated` it cannot hold.
         ///
         /// - Parameter heads: The end of each log. A node's earlier logs may contain the keys, but
         ///   version vectors omit earlier logs. The end of each such log becomes a cutoff.
         /// - Parameter futureDated: Expired log entries with timestamps in the future. The entries
         ///   remain only in archives and backups. Their keys are unknown, so any entry might match.
-        func cutoffs(_ heads: [(log: LogName, head: LogHead)], futureDated: [Dot]) throws -> [Dot] {
+        func cutoffs(_ heads: [(log: LogName, head: LogHead)], futureDated: [Dot]) throws
+            -> (cutoffs: [Dot], omitted: Int)
+        {
             guard required.count <= Erasure.cutoffsMax else {
                 throw MeshError(
                     .limit,
@@ -152,7 +157,11 @@ struct ErasureSearch {
             let all: [Dot] =
                 required.map { Dot(author: $0, sequence: $1) }
                 + futureDated + precautionary.prefix(ErasureSearch.precautionaryCutoffsMax)
-            return Context(Array(all.prefix(Erasure.cutoffsMax))).dots
+            // An erasure has one cutoff for each log, however often `all` names that log.
+            var logs: Set<Author> = []
+            for dot in all where logs.count < Erasure.cutoffsMax { logs.insert(dot.author) }
+            let kept: [Dot] = all.filter { logs.contains($0.author) }
+            return (Context(kept).dots, futureDated.count { !logs.contains($0.author) })
         }
     }
 }

@@ -17,13 +17,16 @@ enum ErasureSchemas {
             "node": .text("The writer."), "life": .text("Its writer generation."),
             "sequence": .count("A sequence number in its log."),
         ])
-        let matches: Schema = .object(required: [
-            "scope": .text("The scope."), "keys": .count("Matching keys, including deleted ones."),
-            "examples": .texts("The first few."),
-            "places": .list(position, "To be signed with the erasure."),
-            "holders": .count("Servers that hold the scope."),
-            "too_old": .texts("Those that need an upgrade before they can erase."),
-        ])
+        let matches: Schema = .object(
+            required: [
+                "scope": .text("The scope."),
+                "keys": .count("Matching keys, including deleted ones."),
+                "examples": .texts("The first few."),
+                "places": .list(position, "To be signed with the erasure."),
+                "holders": .count("Servers that hold the scope."),
+                "too_old": .texts("Those that need an upgrade before they can erase."),
+            ],
+            optional: ["omitted_places": .count("Logs with future timestamps that do not fit.")])
         return .named(
             "ErasurePreview",
             .versioned(required: [

@@ -41,6 +41,7 @@ struct ErasureMerger: Sendable {
                 (merged.keys, merged.examples, merged.places) = (
                     part.keys, part.examples, part.places
                 )
+                merged.omittedPlaces = part.omittedPlaces
             }
             merged.holders &+= part.holders
             merged.tooOld += part.tooOld
