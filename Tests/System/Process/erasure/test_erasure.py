@@ -197,6 +197,7 @@ class TestErasingKeys:
         eventually(lambda: status(fleet.centre, "cards/eve?site=s1") == FOUND, "the card")
         fleet.shop.stop()
         fleet.erase("cards", "eve", "--yes")
+        eventually(lambda: status(fleet.centre, "cards/eve?site=s1") == GONE, "the erasure")
         fleet.centre.stop()
         fleet.link(fleet.shop)
         put(fleet.shop, "cards/eve", {"erased": 1, "later": 2})
