@@ -308,10 +308,9 @@ public actor SiteClient {
         let endpoint: Endpoint? =
             socket.map(Endpoint.socket) ?? Endpoint(url: url, token: token, authority: authority)
         guard let endpoint else { return nil }
-        var client = NodeClient(
-            endpoint, timeout: timeout, defaultKey: key, pool, attempts: attempts)
-        client.onWarning = warningHandler
-        return client
+        var node = NodeClient(endpoint, timeout: timeout, defaultKey: key, pool, attempts: attempts)
+        node.onWarning = warningHandler
+        return node
     }
 
     /// Makes a server the preferred one, and refreshes the list of servers if that is due.

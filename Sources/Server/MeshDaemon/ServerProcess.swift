@@ -144,7 +144,7 @@ struct ServerProcess {
             // The signal must be trapped before the server is ready and raises a postponed one.
             let signals = await UnixSignalsSequence(trapping: .sighup)
             reloading = Task { [source] in
-                await Self.handleReloads(signals, of: node, logger, source)
+                await Self.handleReloads(on: signals, of: node, logger, source)
             }
         }
         let checking: Task<Void, Never> = Task(executorPreference: node.disk.readers) {
@@ -164,7 +164,7 @@ struct ServerProcess {
 
     /// Restarts the node on each SIGHUP, unless the new settings are invalid.
     private static func handleReloads(
-        _ signals: UnixSignalsSequence, of node: MeshNode, _ logger: Logger,
+        on signals: UnixSignalsSequence, of node: MeshNode, _ logger: Logger,
         _ source: SettingsSource
     ) async {
         for await _ in signals {
