@@ -344,9 +344,9 @@ private let localCases: [Case] = [
         interface.silence = .seconds(60)
         facts.interfaces = [interface, interface]
         #expect(facts.issues(of: "s1/a").map(\.code) == [.multicastBlocked])
-        var faulty: DiscoveryFacts = facts
-        faulty.interfaces?[0].error = "cannot listen on UDP port 7375"
-        #expect(faulty.issues(of: "s1/a").map(\.code) == [.beaconSendFailed])
+        interface.error = "cannot listen on UDP port 7375"
+        facts.interfaces = [interface, interface]
+        #expect(facts.issues(of: "s1/a").map(\.code) == [.beaconSendFailed])
     }
 }
 
