@@ -29,6 +29,7 @@ class BackgroundCheckpoint(unittest.TestCase):
         options = [f"--trace-path={self.server.data}/mesh.sqlite", *(f"--inject={fault}" for fault in faults)]
         attach = ["-f", f"--trace=pwrite64,{SYNCS}", f"--attach={self.server.process.pid}"]
         tracer = self.sandbox.spawn("/usr/bin/strace", *attach, *options, log=self.trace)
+        self.addCleanup(tracer.kill)  # A server cannot end while strace delays one of its threads.
         eventually(lambda: "attached" in self.trace.read_text(), "strace")
         return tracer
 
