@@ -89,6 +89,7 @@ class CheckTests(SourceFixture, unittest.TestCase):
         self.create_owner()
         self.configure(username=self.name)
         self.assert_passes()
+        self.assertEqual(self.traces(), [])
         for restriction, cause in (
             ("CONNECTION LIMIT 2", "too many connections"),
             ("SET default_transaction_read_only = on", "read-only transaction"),
@@ -101,7 +102,7 @@ class CheckTests(SourceFixture, unittest.TestCase):
             eventually(lambda: self.runner.metric("failures_total", "in") >= 3, "three attempts")
             self.assertIn(cause, self.log())
             self.assertNotIn("in: running", self.log())
-            self.assertEqual(self.traces(), [])
+            self.assertEqual(self.slot("count(*)"), 0)
         self.sql(f"ALTER ROLE {self.name} RESET ALL")
         self.assert_mirrors()
         self.runner.wait_for("running", "in")

@@ -49,6 +49,8 @@ extension PostgresConnection {
     /// A transaction pooler either rotates its sessions, or lends this one to the other client.
     private func keeps(_ process: String, from other: PostgresConnection) throws -> Bool {
         for _ in 0..<Self.probeRounds {
+            // Two clients that only took turns would each keep one of two rotating sessions.
+            guard try serverProcess() == process else { return false }
             try other.askForProcess()
             _ = try other.isAnswered(within: 1)
             guard try serverProcess() == process else { return false }
