@@ -225,7 +225,7 @@ class ImportTypes(ImportCase):
         self.assertEqual(self.load(content, "--types")["7"]["x"], "7")
         self.assertIn("'n/a' on line 302 is not a number", self.stderr)
         result = run_import(namespace(), "t.csv", "--column=x:number", check=False)
-        self.assert_fails(result, "t.csv:302: column 'x': 'n/a' is not a number", "\n0 rows were written")
+        self.assert_fails(result, "t.csv:302: column 'x': 'n/a' is not a number", " 0 rows were written")
 
     def test_dry_run_reports_and_writes_nothing(self):
         name = namespace()
@@ -241,7 +241,7 @@ class ImportWrites(ImportCase):
         name = namespace("log")
         run_import(name, save(MENU))
         result = run_import(name, save(MENU + "003,Salt, coarse\n"), check=False)
-        self.assert_fails(result, "t.csv:4: expected 2 fields, found 3", "\n0 rows were written")
+        self.assert_fails(result, "t.csv:4: expected 2 fields, found 3", " 0 rows were written")
         self.assertEqual(records(name), MENU_RECORDS)
         for _ in range(2):
             self.assertEqual(run_import(name, save(MENU + "003,Salt\n")).stdout, "3 records\n")

@@ -67,14 +67,14 @@ class BadRows(unittest.TestCase):
                 name = namespace()
                 self.assert_refused(name, file, ":4: the key column 'sku' is empty; --skip-empty", input=piped)
                 result = run_import(name, file, "--key=sku", "--skip-empty=sku", input=piped)
-                self.assertEqual(result, (ExitCode.SUCCESS, "rows skipped for an empty 'sku': 1\n"))
+                self.assertEqual(result, (ExitCode.SUCCESS, "meshctl: rows skipped for an empty 'sku': 1\n"))
                 self.assertEqual(list(records(name)), ["a", "b"])
 
     def test_what_the_server_would_refuse_is_found_first(self):
         (sandbox.path / "schema.json").write_text(json.dumps({"required": ["x"]}))
         for merge, row, message in (
             ("register", '{"sku":"b%2Fc","x":1}', "percent escape"),
-            ("register", '{"sku":"b"}', "'x'"),
+            ("register", '{"sku":"b"}', "x is missing"),
             ("fields", '{"sku":"b","x":1,"":1}', "a field has no name"),
             ("log", '{"sku":"a","x":2}', "line 1 has the same key with another value"),
         ):
