@@ -19,7 +19,7 @@ package struct TableError: Error, Equatable {
 
     static func emptyKey(_ column: String, line: Int) -> TableError {
         TableError(
-            "the key column '\(column)' is empty; --skip-empty '\(column)' skips such rows",
+            "the key column '\(column)' is empty; --skip-empty '\(column)' skips such rows, and a column in --optional-key may be empty",
             line: line)
     }
 
