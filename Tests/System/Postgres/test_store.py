@@ -53,6 +53,11 @@ class Store(StoreTest):
         self.assertEqual([record["key"] for record in found], ["tea"])
         self.assertFalse(list(hq.data.glob("mesh.sqlite")))
 
+        self.assertNotIn("retry_unverified", hq.log.read_text())
+        self.database.sql(f"UPDATE holdfast.answer SET bytes = 'junk' WHERE store = {centre.number}")
+        self.assertEqual(hq.http(*request).status, 200)
+        hq.wait_for_log("retry_unverified")
+
     def test_a_centre_moves_from_sqlite_by_replication(self):
         old = self.mesh.join("old")
         old.start()
