@@ -12,40 +12,80 @@ internal import MeshCrypto
 /// live again, or if a revocation removes the summary. See the article `Lineages`.
 package struct ComparedLogs: Sendable {
     package private(set) var trie: AuthorTrie
-    private var spent: [Author: LogState] = [:]
-    private var summarised = ScopeGenerations()
+    /// The logs without live records, whether they are spent or not.
+    private var emptyLogs: [Author: LogState] = [:]
+    /// What each node's summaries list. Every past reboot has an entry, and only a log that becomes
+    /// empty is looked up, so an index would cost a start more than it saves.
+    private var lineages: [NodeID: [WriterGeneration: [LineageEntry]]] = [:]
 
-    /// Starts without summaries, so no log is spent.
-    package init(_ states: [LogState] = []) { trie = AuthorTrie(states) }
+    /// This hashes the trie once, whereas `set` rehashes a path for each log.
+    package init(_ states: [LogState] = [], summaries: [CommitHeader] = []) {
+        trie = AuthorTrie()
+        for state in states where Self.isEmpty(state) { emptyLogs[state.author] = state }
+        var omitted: Set<Author> = Set(summaries.map(\.author))
+        for summary in summaries { omitted.formUnion(addLineage(of: summary)) }
+        let compared: [LogState] = states.filter { !omitted.contains($0.author) }
+        trie = AuthorTrie(compared + summaries.map(Self.state(of:)))
+    }
 
     package mutating func set(_ state: LogState) {
-        if state.root == .zero, summarised.isSummarised(state.author, through: state.frontier) {
-            spent[state.author] = state
+        emptyLogs[state.author] = Self.isEmpty(state) ? state : nil
+        if Self.isEmpty(state), isSummarised(state) {
             trie.remove(state.author)
         } else {
-            spent[state.author] = nil
             trie.set(state)
         }
     }
 
-    /// Adds a summary. Its root is its header's hash, so that forked summaries compare unequal.
+    /// Adds or replaces a summary.
     package mutating func set(summary: CommitHeader) {
-        trie.set(LogState(author: summary.author, frontier: 1, root: Blake2b.hash(summary.encoded)))
-        setLineage(summary.inherits, in: summary.author)
+        removeLineage(of: summary.author)
+        trie.set(Self.state(of: summary))
+        for author in addLineage(of: summary) { trie.remove(author) }
     }
 
     package mutating func remove(_ author: Author) {
-        spent[author] = nil
+        emptyLogs[author] = nil
         trie.remove(author)
-        if author.generation.isSummary { setLineage([], in: author) }
+        removeLineage(of: author)
     }
 
-    private mutating func setLineage(_ lineage: [LineageEntry], in summary: Author) {
-        let before = summarised[node: summary.node].lineage(of: summary.generation)
-        summarised.add(summary, inherits: lineage)
-        for entry in before + lineage {
+    /// A summary's root is its header's hash, so that forked summaries compare unequal.
+    private static func state(of summary: CommitHeader) -> LogState {
+        LogState(author: summary.author, frontier: 1, root: Blake2b.hash(summary.encoded))
+    }
+
+    private static func isEmpty(_ state: LogState) -> Bool {
+        state.root == .zero && !state.author.generation.isSummary
+    }
+
+    private static func covers(_ entry: LineageEntry, _ state: LogState) -> Bool {
+        entry.generation == state.author.generation && entry.through >= max(state.frontier, 1)
+    }
+
+    private func isSummarised(_ state: LogState) -> Bool {
+        guard let summaries = lineages[state.author.node] else { return false }
+        return summaries.values.contains { lineage in lineage.contains { Self.covers($0, state) } }
+    }
+
+    /// Returns the logs that are spent under this summary.
+    private mutating func addLineage(of summary: CommitHeader) -> [Author] {
+        let node: NodeID = summary.author.node
+        lineages[node, default: [:]][summary.author.generation] = summary.inherits
+        var spent: [Author] = []
+        for entry in emptyLogs.isEmpty ? [] : summary.inherits {
+            let author = Author(node: node, generation: entry.generation)
+            if let state = emptyLogs[author], Self.covers(entry, state) { spent.append(author) }
+        }
+        return spent
+    }
+
+    private mutating func removeLineage(of summary: Author) {
+        let lineage: [LineageEntry] =
+            lineages[summary.node]?.removeValue(forKey: summary.generation) ?? []
+        for entry in lineage {
             let author = Author(node: summary.node, generation: entry.generation)
-            if let state = spent[author] ?? trie.state(of: author) { set(state) }
+            if let state = emptyLogs[author] { set(state) }
         }
     }
 
@@ -54,9 +94,20 @@ package struct ComparedLogs: Sendable {
     /// - Parameter ends: The author and last sequence number of each stored log.
     /// - Returns: The count, saturated at `UInt64.max` because peers control the operands.
     package static func knownCount(ends: [Dot], summaries: [CommitHeader]) -> UInt64 {
-        let all =
-            ends.filter { !$0.author.generation.isSummary } + summaries.flatMap(\.inheritedEnds)
-        let furthest = Dictionary(all.map { ($0.author, $0.sequence) }, uniquingKeysWith: max)
-        return UInt64(clamping: furthest.values.reduce(UInt128(0)) { $0 + UInt128($1) })
+        // Summaries list every past reboot, so their entries are hashed without the node's ID.
+        var furthest: [NodeID: [WriterGeneration: UInt64]] = [:]
+        for (node, headers) in Dictionary(grouping: summaries, by: \.author.node) {
+            let entries: [LineageEntry] = headers.flatMap(\.inherits)
+            furthest[node] = Dictionary(
+                entries.map { ($0.generation, $0.through) }, uniquingKeysWith: max)
+        }
+        for end in ends where !end.author.generation.isSummary {
+            let listed: UInt64 = furthest[end.author.node]?[end.author.generation] ?? 0
+            guard end.sequence > listed else { continue }
+            furthest[end.author.node, default: [:]][end.author.generation] = end.sequence
+        }
+        var total: UInt128 = 0
+        for logs in furthest.values { total += logs.values.reduce(UInt128(0)) { $0 + UInt128($1) } }
+        return UInt64(clamping: total)
     }
 }

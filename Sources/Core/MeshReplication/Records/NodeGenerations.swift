@@ -29,9 +29,8 @@ package struct LineageEntry: Hashable, Sendable {
 package struct NodeGenerations: Hashable, Sendable {
     /// The lineage in each generation's first commit, oldest generation first.
     private var lineages: [WriterGeneration: [LineageEntry]] = [:]
-    /// For each generation that exactly one summary lists, that summary. Every past reboot has an
-    /// entry here, so it holds nothing that the summary can tell.
-    private var soleSummaries: [WriterGeneration: WriterGeneration] = [:]
+    /// For each generation that exactly one summary lists, that summary.
+    private var soleSummaries: SoleSummaries = SoleSummaries()
     /// For each generation that several summaries list, those summaries.
     private var summaryIndexes: [WriterGeneration: SummaryIndex] = [:]
     private var forkStarts: [WriterGeneration: UInt64] = [:]
@@ -42,14 +41,18 @@ package struct NodeGenerations: Hashable, Sendable {
     package init(
         _ lineages: [WriterGeneration: [LineageEntry]], forkStarts: [WriterGeneration: UInt64] = [:]
     ) {
-        soleSummaries.reserveCapacity(
-            lineages.reduce(0) { $0 + ($1.key.isSummary ? $1.value.count : 0) })
-        for (generation, entries) in lineages { add(generation, inherits: entries) }
+        for (generation, entries) in lineages { setLineage(entries, of: generation) }
+        soleSummaries.compact()
         self.forkStarts = forkStarts
     }
 
     /// Sets or replaces the lineage of a generation or summary. An empty list removes it.
     package mutating func add(_ generation: WriterGeneration, inherits entries: [LineageEntry]) {
+        setLineage(entries, of: generation)
+        soleSummaries.compact()
+    }
+
+    private mutating func setLineage(_ entries: [LineageEntry], of generation: WriterGeneration) {
         if generation.isSummary {
             for entry in lineage(of: generation) {
                 var listing: SummaryIndex = takeSummaryIndex(of: entry.generation)
@@ -165,11 +168,12 @@ package struct ScopeGenerations: Hashable, Sendable {
     package init() {}
 
     package init(summaries: [CommitHeader]) {
-        for summary in summaries { add(summary.author, inherits: summary.inherits) }
-    }
-
-    mutating func add(_ author: Author, inherits entries: [LineageEntry]) {
-        nodes[author.node, default: NodeGenerations()].add(author.generation, inherits: entries)
+        var lineages: [NodeID: [WriterGeneration: [LineageEntry]]] = [:]
+        for summary in summaries {
+            lineages[summary.author.node, default: [:]][summary.author.generation] =
+                summary.inherits
+        }
+        nodes = lineages.mapValues { NodeGenerations($0) }
     }
 
     /// Whether a summary lists a log at least up to a sequence number.

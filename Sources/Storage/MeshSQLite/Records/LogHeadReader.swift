@@ -48,7 +48,7 @@ final class LogHeadReader {
         let firstCorruptByLog = Dictionary(corrupt, uniquingKeysWith: min)
         let withEvidence = Set(
             try db.rows("SELECT author FROM evidence WHERE scope = ?", .int(id)) { $0.only.int })
-        let summarised = try summarisedLogs(in: scope)
+        let hasSummaries: Bool = try !SQLiteLogs.summaryKeys(in: id, db).isEmpty
         var heads: [(log: LogName, head: LogHead)] = []
         try db.each(
             """
@@ -65,9 +65,12 @@ final class LogHeadReader {
                 return true
             }
             let frontier: UInt64 = row["frontier"].sequence
-            let isCoveredBySummary: Bool = (summarised[author] ?? 0) >= max(frontier, 1)
-            let isObsolete = try isCoveredBySummary && !SQLiteLogs.hasLiveRecords(key, db)
-            if isObsolete || author.generation.isSummary { return true }
+            if author.generation.isSummary { return true }
+            // The summaries list every past reboot, so only an empty log is worth reading them.
+            if hasSummaries, try !SQLiteLogs.hasLiveRecords(key, db) {
+                let listedEnd: UInt64 = try summarisedLogs(in: scope)[author] ?? 0
+                if listedEnd >= max(frontier, 1) { return true }
+            }
             let logEvidence =
                 withEvidence.contains(key.author)
                 ? LogHead.Evidence(try evidence(of: log).map(\.header), in: mesh) : nil

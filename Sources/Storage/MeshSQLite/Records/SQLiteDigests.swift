@@ -77,13 +77,13 @@ struct SQLiteDigests {
                 LogState(author: author, frontier: row["frontier"].sequence, root: root ?? .zero))
             return true
         }
-        logsByScopeID = states.mapValues { ComparedLogs($0) }
+        logsByScopeID = [:]
         // A summary is a special log that lists a server's finished logs. The trie must omit each
         // finished log that has no live records, because peers may have deleted that log.
-        for (scope, logs) in states where logs.contains(where: \.author.generation.isSummary) {
-            for summary in try SQLiteLogs.summaries(in: scope, db) {
-                logsByScopeID[scope]?.set(summary: summary)
-            }
+        for (scope, logs) in states {
+            let hasSummaries: Bool = logs.contains(where: \.author.generation.isSummary)
+            let summaries = hasSummaries ? try SQLiteLogs.summaries(in: scope, db) : []
+            logsByScopeID[scope] = ComparedLogs(logs, summaries: summaries)
         }
         try addNewScopes(db)
         areBuilt = true

@@ -12,6 +12,10 @@ internal import MeshSQL
 enum SQLiteLogs {
     /// The intact summaries of a scope.
     static func summaries(in scope: Int64, _ db: Database) throws -> [CommitHeader] {
+        try summaryKeys(in: scope, db).compactMap { try lastHeader(of: $0, db) }
+    }
+
+    static func summaryKeys(in scope: Int64, _ db: Database) throws -> [LogKey] {
         // A summary is stored as a log of its own, under a reserved writer generation (`life`).
         // These are the highest unsigned values, which SQLite sees as negative.
         try db.rows(
@@ -19,7 +23,7 @@ enum SQLiteLogs {
             SELECT log.author FROM log JOIN author ON author.id = log.author
             WHERE log.scope = ? AND life BETWEEN ? AND -1
             """, .int(scope), .bits(WriterGeneration.firstSummary.value)
-        ) { LogKey(scope: scope, author: $0.only.int) }.compactMap { try lastHeader(of: $0, db) }
+        ) { LogKey(scope: scope, author: $0.only.int) }
     }
 
     /// The last sequence number of a log, or nil if the table `log` has no row for the log.
