@@ -65,7 +65,7 @@ package struct PurgeLedger: Hashable, Sendable {
     package private(set) var unlistedVerified = DotSet()
     private var lastUnlistedAt: UInt64?
     /// How many central servers had been revoked at the last call of `detectPossibleForgery`.
-    private var revokedServerCount: UInt64 = 0
+    package private(set) var revokedServerCount: UInt64 = 0
 
     package init() {}
 
@@ -88,6 +88,13 @@ package struct PurgeLedger: Hashable, Sendable {
 
     package func isAwaitingRelist(under rule: PurgeRule) -> Bool {
         timeSinceUnlisting(at: rule.now).map { $0 < rule.lostListTimeout } ?? false
+    }
+
+    /// Whether nothing is lost, requested or timed, so that `reconcile` would change nothing for as
+    /// long as the lists stay the same. The ledger must have been reconciled with them.
+    package func isSettled(with lists: ScopePurgeLists) -> Bool {
+        lastUnlistedAt == nil && unlisted.isEmpty && requested.isEmpty
+            && futureDated == lists.futureDated
     }
 
     /// Updates which dots have left or rejoined the lists, and applies the timeouts.

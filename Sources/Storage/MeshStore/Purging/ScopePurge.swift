@@ -14,7 +14,7 @@ internal import Synchronization
 /// therefore only hidden from readers at first. If revoking the central server discards the list,
 /// the hidden value can be restored.
 ///
-/// Each server remembers in `ledger` which records were listed. If the server cannot check for
+/// Each server remembers in a ledger which records were listed. If the server cannot check for
 /// itself that a listed record is obsolete, it marks the record as *doubted*. The steps are:
 ///
 /// 1. `PurgeListRecovery` uses the ledger to replace lost lists.
@@ -33,7 +33,6 @@ struct ScopePurge {
     /// Called between steps. It may wait, or throw to end the work.
     private let pause: () throws -> Void
     private var progress: PurgeProgress
-    private var ledger: StoredLedger
     private var progressKey: String { "purged/\(scope)" }
 
     /// Returns nil if no policy of the namespace has let a record go. Also returns nil while the
@@ -53,13 +52,15 @@ struct ScopePurge {
         (self.policyRecords, self.pause) = (policyRecords, pause)
         progress = PurgeProgress(
             decoding: try writer.reader.read { try $0.metadata("purged/\(scope)") })
-        ledger = try writer.reader.read { try StoredLedger(of: scope, in: $0) }
     }
 
     /// - Parameter revokedCentres: The number of revoked central servers.
     /// - Returns: The time until a step is due again. Each step returns such a time too.
     mutating func run(_ conditions: PurgeConditions, revokedCentres: Int) throws -> Duration {
+        let untilDue: Duration = try timeUntilDue(conditions, revokedCentres: revokedCentres)
+        guard untilDue == .zero else { return untilDue }
         let savedProgress = progress
+        var ledger: StoredLedger = try store.read { try StoredLedger(of: scope, in: $0) }
         let recovery = PurgeListRecovery(
             writer: writer, scope: scope, rule: rule(at: store.nowMs), pause: pause)
         // Defer a failure here. On a full disk, the sweep must still run to free space.
@@ -68,12 +69,48 @@ struct ScopePurge {
             try ledger.save(with: writer.purges)
             return wait
         }
-        let untilNextRound: Duration = min(try extendLists(conditions), try sweep())
+        let untilNextListing: Duration = try extendLists(conditions, ledger: ledger.value)
+        let untilNextRound: Duration = min(untilNextListing, try sweep(&ledger))
         try ledger.save(with: writer.purges)
         if progress != savedProgress {
             try writer.purges.run(.metadata(progressKey, progress.encoded))
         }
         return min(untilNextRound, try untilNextRecovery.get())
+    }
+
+    /// Returns zero if a step may have work. This decodes neither the lists nor the ledger, which
+    /// name the logs of all past reboots.
+    private func timeUntilDue(_ conditions: PurgeConditions, revokedCentres: Int) throws -> Duration
+    {
+        let rule: PurgeRule = self.rule(at: store.nowMs)
+        let untilListing: Duration =
+            mayList(under: rule) ? timeUntilListing(under: rule, at: conditions.now) : rule.interval
+        guard untilListing > .zero, store.purging.blocklists.all[scope] == nil,
+            !store.purging.scopesToResweep.withLock({ $0.contains(scope) })
+        else { return .zero }
+        let inputHash: [UInt8] = sweepInputHash(
+            of: try writer.purges.purgeListRecords(of: scope), isAwaitingRelist: false)
+        let isSettled: Bool = try store.read {
+            try StoredLedger.isSettled(
+                scope, under: inputHash, revokedCentres: revokedCentres, in: $0)
+        }
+        let untilSweep: Duration = progress.sweep.remaining(
+            of: rule.interval, now: rule.now, inputHash: inputHash)
+        return isSettled ? min(untilListing, untilSweep) : .zero
+    }
+
+    private func mayList(under rule: PurgeRule) -> Bool {
+        rule.retention != .forever && writer.purges.mayWriteLists(scope)
+    }
+
+    private func timeUntilListing(under rule: PurgeRule, at now: UInt64) -> Duration {
+        progress.listing.remaining(
+            of: rule.interval, now: now, inputHash: Array(policyRecords.etag.utf8))
+    }
+
+    private func sweepInputHash(of listRecords: [KeyState], isAwaitingRelist: Bool) -> [UInt8] {
+        let etag = EntityTag.of(listRecords.flatMap { $0.versions.map(\.dot) })
+        return Blake2b.hash(Array("\(policyRecords.etag) \(etag) \(isAwaitingRelist)".utf8)).array
     }
 
     private func rule(at now: UInt64) -> PurgeRule {
@@ -85,14 +122,15 @@ struct ScopePurge {
     }
 
     /// Step 2. It is postponed while the clock is untrusted or a replica's software is too old.
-    private mutating func extendLists(_ conditions: PurgeConditions) throws -> Duration {
+    private mutating func extendLists(_ conditions: PurgeConditions, ledger: PurgeLedger) throws
+        -> Duration
+    {
         let (rule, inputHash) = (rule(at: conditions.now), Array(policyRecords.etag.utf8))
-        guard rule.retention != .forever, writer.purges.mayWriteLists(scope) else {
+        guard mayList(under: rule) else {
             report(nil)
             return rule.interval
         }
-        let remaining = progress.listing.remaining(
-            of: rule.interval, now: conditions.now, inputHash: inputHash)
+        let remaining: Duration = timeUntilListing(under: rule, at: conditions.now)
         guard remaining == .zero else { return remaining }
         let retryDelay = min(
             rule.interval,
@@ -122,7 +160,8 @@ struct ScopePurge {
             of: rule.proofLifetime, now: conditions.now, inputHash: inputHash)
         if proofsValidFor == .zero { progress.syncedWriters = [] }
         do {
-            let isComplete = try addDueRecords(to: listing, mayAwaitAuthors: timeLeftToWait > .zero)
+            let isComplete = try addDueRecords(
+                to: listing, ledger: ledger, mayAwaitAuthors: timeLeftToWait > .zero)
             guard isComplete else { return retryDelay }
         } catch is ScopePurgeLists.Overflow { report(.overflow) }
         progress.listing = PurgeProgress.Round(at: conditions.now, inputHash: inputHash)
@@ -160,7 +199,9 @@ struct ScopePurge {
     }
 
     /// - Returns: Whether the round is complete.
-    private func addDueRecords(to listing: PurgeListing, mayAwaitAuthors: Bool) throws -> Bool {
+    private func addDueRecords(to listing: PurgeListing, ledger: PurgeLedger, mayAwaitAuthors: Bool)
+        throws -> Bool
+    {
         // No period means that the newest policy has dropped the namespace, so list all of it.
         guard let period = listing.rule.retention.listingPeriod?.duration else {
             try listing.addAllRecords(
@@ -171,7 +212,7 @@ struct ScopePurge {
         case .log: try listing.addLogEntries(olderThan: period)
         case .register, .fields:
             // After a list is lost, wait for the restored values, or they would be listed again.
-            let sinceListLoss: Duration? = ledger.value.timeSinceUnlisting(at: listing.rule.now)
+            let sinceListLoss: Duration? = ledger.timeSinceUnlisting(at: listing.rule.now)
             if let sinceListLoss, sinceListLoss < listing.rule.pauseAfterListLoss { return false }
             if mayAwaitAuthors, !listing.isUpToDateWithAuthors { return false }
             let hasMoreTombstones: Bool = try listing.addTombstones(olderThan: period)
@@ -185,10 +226,9 @@ struct ScopePurge {
     }
 
     /// Step 3. It runs once per interval, and at once when its inputs change.
-    private mutating func sweep() throws -> Duration {
+    private mutating func sweep(_ ledger: inout StoredLedger) throws -> Duration {
         let rule = self.rule(at: store.nowMs)
         let listRecords = try writer.purges.purgeListRecords(of: scope)
-        let etag = EntityTag.of(listRecords.flatMap { $0.versions.map(\.dot) })
         // A revocation may have restored listed records, so make the sweep due.
         if store.purging.scopesToResweep.withLock({ $0.contains(scope) }) {
             progress.sweep = PurgeProgress.Round()
@@ -197,8 +237,7 @@ struct ScopePurge {
         }
         // Values stay hidden while a central server may replace a lost list. Sweep when that ends.
         let isAwaitingRelist: Bool = ledger.value.isAwaitingRelist(under: rule)
-        let inputHash: [UInt8] =
-            Blake2b.hash(Array("\(policyRecords.etag) \(etag) \(isAwaitingRelist)".utf8)).array
+        let inputHash: [UInt8] = sweepInputHash(of: listRecords, isAwaitingRelist: isAwaitingRelist)
         let remaining = progress.sweep.remaining(
             of: rule.interval, now: rule.now, inputHash: inputHash)
         guard remaining == .zero else { return remaining }
@@ -244,6 +283,8 @@ struct ScopePurge {
             removedRows, of: lists.dots.intersection(scan.writtenDots),
             delay: rule.verificationDelay, now: rule.now)
         guard isComplete else { return min(rule.interval, Self.retryDelayMax) }
+        let isSettled: Bool = ledger.value.isSettled(with: lists)
+        try ledger.save(with: writer.purges, settledUnder: isSettled ? inputHash : nil)
         progress.sweep = PurgeProgress.Round(at: rule.now, inputHash: inputHash)
         return rule.interval
     }
