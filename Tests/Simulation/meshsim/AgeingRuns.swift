@@ -14,8 +14,10 @@ struct AgeingRuns: ParsableArguments {
     var cinemas: Int?
     @Option(help: "With --cinemas: the seats that each opens on a simulated day.")
     var seats: Int = AgeingBenchmark.Options().seats
-    @Option(help: "With --cinemas: the simulated days of a year, each with a reboot.")
+    @Option(help: "With --cinemas: the reboots of each of their servers in a year.")
     var reboots: Int = AgeingBenchmark.Options().reboots
+    @Option(help: "With --cinemas: the simulated days of a year (default: one for each reboot).")
+    var workdays: Int?
 
     /// - Parameter keep: Takes the files of each measured server.
     func run(cinemas: Int, years: Int?, seed: UInt64, keep: ([String: [UInt8]]) -> Void) throws {
@@ -24,10 +26,17 @@ struct AgeingRuns: ParsableArguments {
         options.years = years ?? options.years
         options.seats = seats
         options.reboots = reboots
-        guard 1...1000 ~= cinemas, 2...100 ~= options.years, 4...1000 ~= seats, 1...365 ~= reboots
+        options.days = workdays ?? reboots
+        guard 1...1000 ~= cinemas, 2...100 ~= options.years, 4...999 ~= seats, 1...365 ~= reboots
         else {
             throw ValidationError(
-                "give 1 to 1000 cinemas, 2 to 100 years, 4 to 1000 seats and 1 to 365 reboots")
+                "give 1 to 1000 cinemas, 2 to 100 years, 4 to 999 seats and 1 to 365 reboots")
+        }
+        guard options.days > 0, reboots.isMultiple(of: options.days),
+            seats >= 4 * reboots / options.days
+        else {
+            throw ValidationError(
+                "give the same number of reboots for each day, and at least 4 seats for each")
         }
         var failures: [String] = []
         var first: [String: AgeingBenchmark.Measurement] = [:]

@@ -13,8 +13,10 @@ package struct AgeingBenchmark {
         package var years: Int = 5
         /// For each cinema and simulated day.
         package var seats: Int = 20
-        /// The days of each year that are simulated. Each begins with a reboot.
+        /// Of each of a cinema's servers in a year. It must be a multiple of `days`.
         package var reboots: Int = 365
+        /// The days of each year that are simulated. Each begins with a reboot.
+        package var days: Int = 365
 
         package init() {}
     }
@@ -39,6 +41,10 @@ package struct AgeingBenchmark {
         package var files: [String: [UInt8]] = [:]
     }
 
+    /// A cinema's heap depends on which scopes it has purged that day, so its peak is taken over
+    /// these days and the last.
+    private static let lastEvenings: Range<Int> = 338..<365
+
     private let chain: CinemaChain
     private var shops: ShopChain { chain.shops }
     private var servers: Servers { chain.cluster.servers }
@@ -54,10 +60,17 @@ package struct AgeingBenchmark {
         if options.cinemas == 1 { pairs += chain.cinemas }
         try chain.setUp()
         for year in 1...options.years {
-            try chain.live(year: year)
-            guard year == 2 || year == options.years else { continue }
-            for pair in pairs.reversed() {
-                report(try benchmark.measure(pair[0], beside: pair[1], year: year))
+            let isMeasured: Bool = year == 2 || year == options.years
+            let till: SimulatedNode = chain.cinemas[0][0]
+            var peak: [Cost: Int] = [:]
+            try chain.live(year: year) { (day: Int) throws -> Void in
+                guard isMeasured, options.cinemas == 1, lastEvenings.contains(day) else { return }
+                peak.merge(try benchmark.measureHeap(of: till)) { max($0, $1) }
+            }
+            for pair in pairs.reversed() where isMeasured {
+                var result = try benchmark.measure(pair[0], beside: pair[1], year: year)
+                if pair[0] === till { result.costs.merge(peak) { max($0, $1) } }
+                report(result)
             }
         }
     }
@@ -67,14 +80,7 @@ package struct AgeingBenchmark {
         -> Measurement
     {
         var result = Measurement(year: year, server: node.name)
-        let heap: Int = try chain.usage.heapBytes()
-        let sqlite: Int64 = sqlite3_memory_used()
-        chain.kill(node)
-        let freed: Int = try heap - chain.usage.heapBytes()
-        result.costs[.memory] = freed
-        result.costs[.memoryBesideSQLite] = freed - Int(sqlite - sqlite3_memory_used())
-
-        servers.start(node)
+        result.costs = try measureHeap(of: node)
         let reader: StoreReader = try shops.store(of: node).reader
         result.costs[.records] = try reader.scopes().map { try reader.liveCount(in: $0) }
             .reduce(0, +)
@@ -106,6 +112,17 @@ package struct AgeingBenchmark {
         result.costs[.fillCPU] = cpu
         if !wasUp { try shops.switchOff(neighbour) }
         return result
+    }
+
+    /// Measures what ending the process frees, and starts it again.
+    private func measureHeap(of node: SimulatedNode) throws -> [Cost: Int] {
+        let heap: Int = try chain.usage.heapBytes()
+        let sqlite: Int64 = sqlite3_memory_used()
+        chain.kill(node)
+        let freed: Int = try heap - chain.usage.heapBytes()
+        let freedBySQLite = Int(sqlite - sqlite3_memory_used())
+        servers.start(node)
+        return [.memory: freed, .memoryBesideSQLite: freed - freedBySQLite]
     }
 
     /// Times what a server does before it has a peer: start-up, digests and retention's first pass.

@@ -21,7 +21,7 @@ final class CinemaChain {
     let shops: ShopChain
     let cinemas: [[SimulatedNode]]
     let usage: any UsageMeter
-    private let reboots: Int
+    private let days: Int
     private let workload: CinemaWorkload
     /// Each server has its own, by index, so that `kill` frees no other server's memory.
     private var workers: [Int: RetentionWorkers] = [:]
@@ -30,10 +30,13 @@ final class CinemaChain {
 
     var cluster: Cluster { shops.cluster }
     private var tills: [SimulatedNode] { cinemas.flatMap { $0 } }
+    /// The show that is on sale, if the number is positive.
+    private var today: Int { showCount - (Self.daysAhead * days + 364) / 365 }
 
     init(_ options: AgeingBenchmark.Options, seed: UInt64, usage: any UsageMeter) {
-        // With fewer reboots, shorter lineages still end within the retention period.
-        let lineageLength: Int = max(2, RuleLimits.lineageLengthMax * options.reboots / 365)
+        // A lineage is summarised when the next one is full, which must happen within the retention
+        // period. Shorter lineages than that would only multiply the summaries.
+        let lineageLength: Int = min(RuleLimits.lineageLengthMax, max(2, options.reboots / 2))
         let shops = ShopChain(seed: seed, lineageLengthMax: lineageLength)
         let cluster: Cluster = shops.cluster
         cinemas = (1...options.cinemas).map { (number: Int) -> [SimulatedNode] in
@@ -51,8 +54,10 @@ final class CinemaChain {
         }
         self.shops = shops
         self.usage = usage
-        reboots = options.reboots
-        workload = CinemaWorkload(trust: cluster.trust, seatCount: options.seats)
+        days = options.days
+        workload = CinemaWorkload(
+            trust: cluster.trust, seatCount: options.seats,
+            shiftCount: options.reboots / options.days)
     }
 
     /// The second central server joins too, but later runs only when its fill is measured.
@@ -65,11 +70,13 @@ final class CinemaChain {
     }
 
     /// Reboots the cinemas' servers on each simulated day, and the centre twelve times.
-    func live(year: Int) throws {
-        for index in 0..<reboots {
-            let dayOfYear: Int = (index + 1) * 365 / reboots
+    ///
+    /// - Parameter evening: Is called after each day's work.
+    func live(year: Int, evening: (_ dayOfYear: Int) throws -> Void) throws {
+        for index in 0..<days {
+            let dayOfYear: Int = (index + 1) * 365 / days
             let day: Int = (year - 1) * 365 + dayOfYear
-            let isMonthOver: Bool = (reboots - index) % max(1, reboots / 12) == 0
+            let isMonthOver: Bool = (days - index) % max(1, days / 12) == 0
             let stopped: [SimulatedNode] = (isMonthOver ? [shops.centre] : []) + tills
             do {
                 for node in stopped { try shops.switchOff(node) }
@@ -78,8 +85,11 @@ final class CinemaChain {
                 cluster.network.conditions.partitionedSites =
                     Self.offlineDays.contains(dayOfYear) ? [cinemas[0][0].site] : []
                 cluster.network.deliverHeldSegments()
+                showCount += 1
+                if today > 0 { try workShiftsWithoutLinks() }
                 for node in stopped { cluster.servers.start(node) }
                 try work(on: day)
+                try evening(dayOfYear)
             } catch { throw RunFailure(reason: "day \(day): \(error)") }
         }
     }
@@ -100,10 +110,22 @@ final class CinemaChain {
         else { throw RunFailure(reason: "\(node.name): SQLite error \(sqlite3_errcode(handle))") }
     }
 
+    /// Stands for the reboots between two simulated days. Without links they cost little CPU time.
+    private func workShiftsWithoutLinks() throws {
+        for shift in 1..<workload.shiftCount {
+            for cinema in cinemas {
+                for (server, node) in cinema.enumerated() {
+                    cluster.servers.start(node)
+                    let requests: [WriteRequest] = try workload.custom(
+                        for: today, server: server, shift: shift, at: node.site)
+                    for request in requests { try shops.write(request, at: node) }
+                    try shops.switchOff(node)
+                }
+            }
+        }
+    }
+
     private func work(on day: Int) throws {
-        showCount += 1
-        let showsAhead: Int = (Self.daysAhead * reboots + 364) / 365
-        let today: Int = showCount - showsAhead
         var requests: [WriteRequest] = [try workload.prices(on: day)]
         while week < day / 7 {
             week += 1
@@ -137,7 +159,9 @@ final class CinemaChain {
         var pending: Int = 0
         for cinema in cinemas {
             for (server, node) in cinema.enumerated() {
-                for request in try workload.custom(for: show, server: server, at: node.site) {
+                let requests: [WriteRequest] = try workload.custom(
+                    for: show, server: server, shift: 0, at: node.site)
+                for request in requests {
                     pending += 1
                     cluster.servers.write(request, at: node) { [log = cluster.log] response in
                         pending -= 1

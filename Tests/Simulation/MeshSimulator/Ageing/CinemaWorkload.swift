@@ -25,6 +25,8 @@ struct CinemaWorkload {
 
     let trust: SimulatedTrust
     let seatCount: Int
+    /// How often a cinema's server boots on a simulated day.
+    let shiftCount: Int
 
     func namespaces(at now: UInt64) throws -> WriteRequest {
         var writes: [Write] = []
@@ -66,24 +68,27 @@ struct CinemaWorkload {
             and: isListed ? [part("shows", shows, at: site)] : [])
     }
 
-    /// What one of a cinema's two servers takes in a day. Together they sell half of the seats.
-    func custom(for show: Int, server: Int, at site: String) throws -> [WriteRequest] {
-        let keys: [String] = stride(from: server, to: seatCount, by: 4).map { "\(show)/\($0)" }
+    /// What one of a cinema's two servers takes between two reboots. In a day, they sell half of
+    /// the seats together. Only shift 0 has links, which a sale with a floor needs after a start.
+    func custom(for show: Int, server: Int, shift: Int, at site: String) throws -> [WriteRequest] {
+        let first: Int = server + 4 * shift
+        let keys: [String] = stride(from: first, to: seatCount, by: 4 * shiftCount)
+            .map { "\(show)/\($0)" }
         let holds: [Write] = try keys.map { (key: String) throws -> Write in
             var hold: Write = try put(key, "{}")
             hold.ttlSeconds = 1
             return hold
         }
         let seats: [Write] = try keys.map {
-            Write(.increment(-1, hasFloor: true), try RecordKey($0))
+            Write(.increment(-1, hasFloor: shift == 0), try RecordKey($0))
         }
         let tickets: [Write] = try keys.map { try put($0, #"{"kind":"ticket","cents":1200}"#) }
-        let order: Write = try put("guest\(show)/\(server)", #"{"item":"popcorn"}"#)
+        let order: Write = try put("guest\(show)/\(first)", #"{"item":"popcorn"}"#)
         return [
             WriteRequest(part("holds", holds, at: site)),
             WriteRequest(part("requests", [order], at: site)),
             batch(
-                "sell/\(site)/\(show)/\(server)", part("seats", seats, at: site),
+                "sell/\(site)/\(show)/\(first)", part("seats", seats, at: site),
                 and: [part("sales", tickets, at: site)]),
         ]
     }
