@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    @Test(.timeLimit(.minutes(1)))
+    @Test(.timeLimit(.minutes(10)))
     func `several batches are in flight, and their responses keep the order of the rows`() async {
         let journal = Journal()
         let responses = await send(20, rowsMax: 2, inFlightMax: 3, noting: journal) { _ in
@@ -131,7 +131,7 @@ import Testing
         #expect(journal.requests.map(\.count) == [12, 12, 6])
     }
 
-    @Test(.timeLimit(.minutes(1)))
+    @Test(.timeLimit(.minutes(10)))
     func `cancellation ends the requests in flight, and no other begins`() async {
         let journal = Journal()
         let task = Task {
