@@ -124,6 +124,8 @@ def test_publishing_the_same_files_reports_a_repair(centre):
     centre.publish(SITE)
     centre.wait_for_body(HOME, b"one")
     corrupt(centre, "img/a b.txt", 1000)
+    assert centre.get(DIGITS_PATH).status == 503
+    eventually(lambda: "damaged" in centre.attempt("content", "status").stdout, "the report of the damage")
     again = ("content", "publish", "web", "web", "--keys=keys")
     assert "repaired: the server lacked chunks of web 1.2; uploaded again: 1" in centre.ctl(*again).stderr
     centre.wait_for_body(DIGITS_PATH, DIGITS)
