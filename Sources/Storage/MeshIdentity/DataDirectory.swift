@@ -102,6 +102,8 @@ package struct DataDirectory: Sendable {
                 "a server has already joined in \(path) (\(file(name)) exists); use another data directory"
             )
         }
+        // An earlier server may have left this, and the new one may be the first of its mesh.
+        if hasHadPeers { try FileManager.default.removeItem(atPath: file("has-peers")) }
         // Keys without a certificate remain from an interrupted join, and are reused.
         let nodeSeed = try secretOrNew("node.key")
         let linkSeed = try secretOrNew("link.key")

@@ -61,9 +61,10 @@ struct StorageMonitor {
             index.maintain()
             writer.retries.reconcileDeferred()
             logUnverifiedRetries(since: &unverified)
-            if certificatesVersion != store.certificates.version {
-                certificatesVersion = store.certificates.version
-                store.attempt("note that this server has peers", notePeers)
+            let version: Int = store.certificates.version
+            if certificatesVersion != version {
+                let noted: Void? = store.attempt("note that this server has peers", notePeers)
+                if noted != nil { certificatesVersion = version }
             }
             storage.recoveryStatus.dismissIfRemoved()
             if nextRecount <= scheduler.now, !storage.recoveryStatus.awaitsRefill {
