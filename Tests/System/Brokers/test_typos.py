@@ -41,18 +41,18 @@ class TypoTests(suite.Fixture, unittest.TestCase):
         self.runner.settings[f"{kind}s"]["it"] = getattr(self, kind) | settings
         return self.runner
 
-    def restart(self, kind, **settings):
+    def restart(self, kind, state="running", **settings):
         if self.runner.logs:
             self.runner.stop()
         self.configure(kind, **settings).start()
-        self.runner.wait_for("running", "it")
+        self.runner.wait_for(state, "it")
 
-    def await_warning(self, text):
+    def await_warning(self, text, state="running"):
         """None waits for a status without warnings."""
 
         def is_shown():
             status = self.status("it")
-            is_current = str(self.runner.process.pid) in status.get("process", "") and status["state"] == "running"
+            is_current = str(self.runner.process.pid) in status.get("process", "") and status["state"] == state
             return is_current and (text in str(status.get("warnings")) if text else not status.get("warnings"))
 
         eventually(is_shown, f"the warning {text}")
@@ -111,8 +111,8 @@ class TypoTests(suite.Fixture, unittest.TestCase):
             {"delete_when": {"doc.activ": {"$exists": False}}},
             {"key": "{json.id}/{json.doc.sku}"},
         ):
-            self.restart("source", **typo)
-            self.await_warning("the old records are kept")
+            self.restart("source", "retrying", **typo)
+            self.await_warning("the old records are kept", "retrying")
             self.assertEqual(self.keys(), ["1", "2"])
         self.restart("source", filter={"cents": 100})
         eventually(lambda: self.keys() == ["1"], "the corrected filter")
