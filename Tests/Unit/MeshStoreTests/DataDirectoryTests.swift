@@ -35,6 +35,16 @@ import Testing
         #expect(throws: DirectoryError.self) { try directory.join(ticket(mesh)) }
     }
 
+    @Test func `forgets the peers of an earlier server when it joins again`() throws {
+        let mesh = try TestMesh()
+        let directory = DataDirectory(mesh.directory + "/d")
+        _ = try directory.join(ticket(mesh))
+        try directory.markHasPeers()
+        unlink(mesh.directory + "/d/certificate")
+        _ = try directory.join(ticket(mesh))
+        #expect(!directory.hasHadPeers)
+    }
+
     @Test func `with a key that others may read is refused`() throws {
         let mesh = try TestMesh()
         let directory = DataDirectory(mesh.directory + "/d")
