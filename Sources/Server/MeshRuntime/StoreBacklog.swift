@@ -66,6 +66,9 @@ struct StoreBacklog {
     }
 
     static let batchSize: Int = 64
+    /// A link's window holds several transactions of this many commits, so the next one's
+    /// signatures are there to verify while this one is written.
+    private static let commitsPerTransaction: Int = 1024
     /// Under contention, a small message is found behind the full windows of several links.
     private static let lookahead: Int = 256
 
@@ -100,6 +103,7 @@ struct StoreBacklog {
             isContended: isContended, contendedRows: contendedRows)
         var total: WriteSize = .zero
         var ingests: [Ingest] = []
+        var commits: Int = 0
         var passed: [StoreRequest] = []
         scan: for work in head.prefix(Self.batchSize) {
             switch work {
@@ -107,7 +111,9 @@ struct StoreBacklog {
                 if ingests.isEmpty { break scan }
                 passed.append(request)
             case .ingest(let ingest):
-                guard !passed.contains(where: { $0.link == ingest.link }),
+                commits += ingest.incoming.message.commits.count
+                guard ingests.isEmpty || commits <= Self.commitsPerTransaction,
+                    !passed.contains(where: { $0.link == ingest.link }),
                     total.add(ingest.size, within: limit)
                 else { break scan }
                 ingests.append(ingest)

@@ -57,6 +57,21 @@ import Testing
         expect(Array(repeating: 400, count: 20), isContended: false)
     }
 
+    @Test mutating func `ends a transaction at 1,024 commits, but splits no message`() throws {
+        let peer = PeerWriter(mesh.identity("peer"))
+        let scope = Scope(namespace: "orders", audience: .site("s1"))
+        let order: Commit = peer.commit(scope, [try peer.record("k")])
+        for count in [1000, 24, 1, 1100] {
+            let message: CommitsMessage = peer.run(Array(repeating: order, count: count))
+            let request = IngestRequest(received: ReceivedCommits(message), byteCount: 1)
+            backlog.add(.ingest(StoreBacklog.Ingest(request, from: LinkID(1))), for: LinkID(1))
+        }
+        for expected in [[1000, 24], [1], [1100]] {
+            let taken: [StoreBacklog.Ingest] = backlog.takeIngests(isContended: false)
+            #expect(taken.map(\.incoming.message.commits.count) == expected)
+        }
+    }
+
     @Test mutating func `keeps the order of a log, and of a scope on one link`() throws {
         try receive(400, 401, in: "prices")
         try receive(1, in: "prices", by: "other")
