@@ -30,9 +30,7 @@ final class HandoverWriter: Sendable {
     }
 
     func prepareToStop(done: @escaping @Sendable () -> Void) {
-        guard store.rights.directory.members.count > 1, store.writeRefusal == nil else {
-            return done()
-        }
+        guard store.rights.directory.members.count > 1, mayWrite else { return done() }
         onReadyToStop.withLock { $0 = done }
         scheduler.runStoreWork(mayBlock: true) { [self] in
             let isNeeded: Bool = store.attempt(Self.operation, hasRightsToGive) ?? false
@@ -41,6 +39,10 @@ final class HandoverWriter: Sendable {
     }
 
     func continueShutdown() { onReadyToStop.withLock { $0.take() }?() }
+
+    private var mayWrite: Bool {
+        store.writeRefusal == nil && !store.revoked.contains(store.fleetConfig.certificate)
+    }
 
     private func hasRightsToGive() throws -> Bool {
         guard !store.rights.directory.isCatchingUp else { return false }
@@ -56,9 +58,9 @@ final class HandoverWriter: Sendable {
     }
 
     func perform(_ change: CustodyChange) {
-        guard store.writeRefusal == nil,
-            busyOwners.withLock({ $0.insert(change.next.owner).inserted })
-        else { return }
+        guard mayWrite, busyOwners.withLock({ $0.insert(change.next.owner).inserted }) else {
+            return
+        }
         runIfCurrent(change) { [self] in
             if change.next.isAccepted { return try write(change) }
             store.rights.apply(.givingAway(change.previous))
