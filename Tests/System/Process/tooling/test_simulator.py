@@ -46,10 +46,10 @@ def simulate_fork(sandbox, scenario, seed):
 @pytest.mark.parametrize(
     ("name", "seed", "failure"),
     [
-        pytest.param("fork-feed-skips", 8, r"roaming consumer of s1 reported \[\]", id="a consumer misses an entry"),
-        pytest.param("fork-field-lost", 0xC, "in cards@all lost", id="a field is lost"),
-        pytest.param("fork-loser-lost", 9, "in notes@all lost", id="a write is missing"),
-        pytest.param("fork-pages-miss", 0x30, "in notes@all lost", id="a write is missing while pages are read"),
+        pytest.param("fork-feed-skips", 25, r"roaming consumer of s1 reported \[\]", id="a consumer misses an entry"),
+        pytest.param("fork-field-lost", 6, "in cards@all lost", id="a field is lost"),
+        pytest.param("fork-loser-lost", 4, "in notes@all lost", id="a write is missing"),
+        pytest.param("fork-pages-miss", 156, "in notes@all lost", id="a write is missing while pages are read"),
     ],
 )
 def test_a_known_failure_ends_with_an_incident_at_the_centre(sandbox, name, seed, failure):
