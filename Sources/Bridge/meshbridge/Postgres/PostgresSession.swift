@@ -8,7 +8,7 @@ import MeshPQ
 /// server session, so a pooler that shares sessions would pass them on to the user's application.
 extension PostgresConnection {
     private static let timeoutSeconds: Int32 = 10
-    /// A busy transaction pooler can return the same session several times by chance.
+    /// Under load, a transaction pooler can assign the same session several times in a row.
     private static let probeRounds: Int = 16
 
     /// Connects, and verifies that no other client shares the session. It changes nothing in it.
