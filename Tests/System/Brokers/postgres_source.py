@@ -13,6 +13,8 @@ from . import suite
 
 # Text that does not compress, so that PostgreSQL stores it out of line.
 LARGE = "(SELECT string_agg(md5(n::text), '') FROM generate_series(1, {}) n)"
+# A snapshot reads one batch of 2,000 rows ahead. With more than two, its COPY stays open while the first is written.
+OVER_TWO_BATCHES = 4100
 
 
 def exact(text):

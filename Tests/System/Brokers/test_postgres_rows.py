@@ -16,7 +16,7 @@ from harness.brokers import Certificates
 from partitions.checker import slot
 from partitions.fleet import Fleet
 
-from .postgres_source import LARGE, SourceFixture
+from .postgres_source import LARGE, OVER_TWO_BATCHES, SourceFixture
 
 INTEGER_CENTS = {"properties": {"cents": {"type": "integer"}}}
 
@@ -124,8 +124,8 @@ class BadRows(RowFixture, unittest.TestCase):
 
     @pytest.mark.release
     def test_a_snapshot_continues_although_refusing_a_batch_takes_over_a_minute(self):
-        self.create(2001)
-        self.sql("UPDATE items SET cents = NULL")
+        self.create(OVER_TWO_BATCHES)
+        self.sql("UPDATE items SET cents = NULL WHERE id <= 2001; CLUSTER items USING items_pkey")
         self.configure()
         self.first.admin("PUT", f"/v1/schemas/{self.name}", INTEGER_CENTS)
         self.first.stop()

@@ -8,7 +8,7 @@ import pytest
 from harness import eventually
 from harness.brokers import CONDA_PREFIX, Postgres
 
-from .postgres_source import SourceFixture
+from .postgres_source import OVER_TWO_BATCHES, SourceFixture
 
 
 @pytest.mark.skipif(not CONDA_PREFIX.exists(), reason="needs micromamba")
@@ -33,7 +33,7 @@ class SessionTests(SourceFixture, unittest.TestCase):
 
     @pytest.mark.release
     def test_snapshot_outlasts_the_databases_timeouts(self):
-        self.create(2100)
+        self.create(OVER_TWO_BATCHES)
         names = ("statement", "lock", "transaction", "idle_in_transaction_session", "idle_session")
         options = "%20".join(f"-c{name}_timeout%3D1s" for name in names)
         self.configure(url=f"{self.server.socket_url}&options={options}", ack="site:2")

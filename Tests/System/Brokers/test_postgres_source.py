@@ -16,7 +16,7 @@ from harness.brokers import Postgres
 
 from ..Conformance.tap import Message, Tap
 from . import suite
-from .postgres_source import LARGE, SourceFixture
+from .postgres_source import LARGE, OVER_TWO_BATCHES, SourceFixture
 
 
 class PostgresSourceTests(SourceFixture, unittest.TestCase):
@@ -339,7 +339,7 @@ class PostgresSourceTests(SourceFixture, unittest.TestCase):
         self.assertEqual(prices, sorted(prices))
 
     def stall_snapshot(self):
-        self.create(2100)
+        self.create(OVER_TWO_BATCHES)
         self.configure(ack="site:2")
         with self.connect() as connection, connection.transaction():
             connection.execute("UPDATE items SET cents = 2 WHERE id = 3")
