@@ -7,7 +7,7 @@ Without them, a view that crashed or listed no server would make no false claim.
 from collections.abc import Iterator, Sequence
 
 from .claims import EVERYONE, Answer, Aspect, Claim, claims_of, site_of
-from .judge import CENTRE, Finding, Kind, Truth, is_in_scope, is_suspicion_at_copy, subjects_of
+from .judge import CENTRE, Finding, Kind, Truth, is_in_scope, is_link_to_other_shop, is_suspicion_at_copy, subjects_of
 
 
 def omissions(answers: Sequence[Answer], truth: Truth, silenced: frozenset[str]) -> list[Finding]:
@@ -39,7 +39,7 @@ def _gaps(answer: Answer, truth: Truth) -> Iterator[tuple[str, str]]:
 def contradictions(answers: Sequence[Answer], truth: Truth) -> list[Finding]:
     """Views of one observer that differ about one server. `why` is exempt: it also explains the path to the server."""
     claims = [claim for answer in answers if not answer.view.endswith("why") for claim in claims_of(answer)]
-    claims = [claim for claim in claims if claim.aspect is Aspect.HEALTH]
+    claims = [claim for claim in claims if claim.aspect is Aspect.HEALTH and not is_link_to_other_shop(claim)]
     # Such a suspicion comes and goes between two requests.
     claims = [claim for claim in claims if not is_suspicion_at_copy(claim, truth)]
     # A lone server and its clone take each other's only link, so the centre really comes and goes.

@@ -219,12 +219,18 @@ def is_suspicion_at_copy(claim: Claim, truth: Truth) -> bool:
     return is_copied and (claim.code == "suspect" or claim.said == "health unknown")
 
 
+def is_link_to_other_shop(claim: Claim) -> bool:
+    """`peers` lists a linked server of another shop, but must leave its health unknown."""
+    is_foreign = claim.answer.view.endswith("peers") and not is_in_scope(claim.subject, claim.answer.observer)
+    return is_foreign and (claim.code == "not_observed" or claim.said == "health unknown")
+
+
 def _why_false_red(claim: Claim, truth: Truth) -> str | None:
     observer = claim.answer.observer
     # An alarm about an address, a scope or a former member stands for the whole mesh.
     subjects = subjects_of(claim, truth) or sorted(truth.members)
     if claim.subject in truth.members and not is_in_scope(claim.subject, observer):
-        return "a shop reports only on its own servers and the centre"
+        return None if is_link_to_other_shop(claim) else "a shop reports only on its own servers and the centre"
     if claim.is_well or is_suspicion_at_copy(claim, truth):
         return None
     if _accuses(claim, truth):

@@ -178,6 +178,19 @@ class FalseRedTests(unittest.TestCase):
     def test_a_shop_that_lists_another_shops_server(self):
         self.assertEqual(verdict(HEALTHY, peers(A, OTHER)), [(RED, OTHER)])
 
+    def test_a_link_to_another_shop_is_listed_without_a_verdict(self):
+        unknown = {"state": "unknown", "issues": [issue("not_observed", OTHER)]}
+        linked = peers(A, OTHER, health=unknown)
+        self.assertEqual(verdict(HEALTHY, linked), [])
+        self.assertEqual(contradictions([linked, Answer("check --fleet", A, 0, "OK")], HEALTHY), [])
+        for answer in (
+            peers(A, OTHER, health={"state": "ok", "issues": []}),
+            peers(A, OTHER, health=unknown, state="away"),
+            peers(CENTRE, OTHER, health=unknown),
+        ):
+            with self.subTest(observer=answer.observer, text=answer.text):
+                self.assertEqual(verdict(HEALTHY, answer), [(RED, OTHER)])
+
     def test_a_former_member_may_be_listed_but_raises_no_alarm(self):
         truth = replace(HEALTHY, members=HEALTHY.members - {B})
         self.assertEqual(verdict(truth, peers(CENTRE, B, state="revoked")), [])
