@@ -32,11 +32,20 @@ package struct Template<Variable: LosslessStringConvertible & Equatable & Sendab
         parts.compactMap { if case .variable(let variable) = $0 { variable } else { nil } }
     }
 
-    /// The variables that another one follows without any text between them.
+    /// The variables that touch another one, without any text between them.
     var undelimitedVariables: [Variable] {
-        zip(parts, parts.dropFirst()).compactMap { part, next in
-            guard case .variable(let variable) = part, case .variable = next else { return nil }
-            return variable
+        zip(parts, parts.dropFirst()).flatMap { part, next -> [Variable] in
+            guard case .variable(let first) = part, case .variable(let second) = next else {
+                return []
+            }
+            return [first, second]
+        }
+    }
+
+    /// The first byte of each text between two variables.
+    var separators: [UInt8] {
+        parts.dropFirst().dropLast().compactMap {
+            if case .literal(let text) = $0 { text.utf8.first } else { nil }
         }
     }
 

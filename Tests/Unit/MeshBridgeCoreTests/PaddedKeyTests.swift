@@ -55,8 +55,16 @@ import Testing
 
     @Test func `columns without a separator keep rows apart`() throws {
         let joined: Source = try source("key: '{json.a}{json.b}'")
-        #expect(try joined.write("1 ", "23 ")?.key == "1 23")
-        #expect(try joined.write("12", "3  ")?.key == "123")
+        #expect(try joined.write("1 ", "23 ")?.key == "1 23 ")
+        #expect(try joined.write("12", "3  ")?.key == "123  ")
+        #expect(try source("key: '{json.id}{json.b}'").write("a", "23 ")?.key == "123 ")
+    }
+
+    @Test func `values that contain the separator keep rows apart`() throws {
+        let joined: Source = try source("key: 'x/{json.a}-{json.b}', site: '{json.id}'")
+        #expect(try joined.write("A/B ", "C   ")?.key == "x/A/B-C")
+        #expect(try joined.write("A-BC", "D   ")?.key == "x/A-BC-D   ")
+        #expect(try joined.write("A   ", "BC-D")?.key == "x/A   -BC-D")
     }
 
     @Test func `a site loses its padding, and the value and the filter keep it`() throws {

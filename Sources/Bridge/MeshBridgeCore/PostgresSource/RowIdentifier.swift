@@ -9,13 +9,18 @@ struct RowIdentifier: Sendable {
     /// The selected columns, followed by any others that identify a row.
     let columns: [SourceTable.Column]
     private let addressIndexes: [Int]
-    let addressEncoder: RowEncoder
+    private let keyIndexes: [Int]
+    private let separators: [UInt8]
+    private let trimmingEncoder: RowEncoder
+    private let paddingEncoder: RowEncoder
     private let keyEncoder: RowEncoder
 
     init(
-        _ table: SourceTable, selection: [SourceTable.Column], addressFields: Set<String>,
+        _ table: SourceTable, selection: [SourceTable.Column], mapping: Mapping,
         trimmed: Set<String>
     ) {
+        let addressFields: Set<String> = mapping.addressFields
+        let keyFields: Set<String> = mapping.keyFields
         let primaryKey: Set<String>? = table.uniqueIndexes.first { index in
             index.isPrimary && index.columns.isSubset(of: table.columns.map(\.name))
                 && table.partitions.allSatisfy { index.columns.isSubset(of: $0.identity) }
@@ -23,12 +28,26 @@ struct RowIdentifier: Sendable {
         let unselected: Set<String> = (primaryKey ?? []).subtracting(selection.map(\.name))
         columns = selection + table.columns.filter { unselected.contains($0.name) }
         addressIndexes = selection.indices.filter { addressFields.contains(selection[$0].name) }
-        addressEncoder = RowEncoder(columns, only: addressFields, trimmed: trimmed)
+        keyIndexes = selection.indices.filter { keyFields.contains(selection[$0].name) }
+        separators = mapping.key.separators
+        trimmingEncoder = RowEncoder(columns, only: addressFields, trimmed: trimmed)
+        paddingEncoder = RowEncoder(
+            columns, only: addressFields, trimmed: trimmed.subtracting(keyFields))
         keyEncoder = RowEncoder(columns, only: primaryKey)
     }
 
     func id(of row: [ColumnValue]) -> String {
         let hasNull: Bool = addressIndexes.contains { row[$0] == .null }
-        return Fingerprint.of([], body: (hasNull ? keyEncoder : addressEncoder).json(row))
+        return Fingerprint.of([], body: hasNull ? keyEncoder.json(row) : addressJSON(of: row))
+    }
+
+    /// A key keeps its padding if a value contains a separator. Otherwise the rows (`A-B`, `C`) and
+    /// (`A`, `B-C`) would share one.
+    func addressJSON(of row: [ColumnValue]) -> [UInt8] {
+        let isAmbiguous: Bool = keyIndexes.contains { index in
+            guard case .text(let text) = row[index] else { return false }
+            return separators.contains(where: text.contains)
+        }
+        return (isAmbiguous ? paddingEncoder : trimmingEncoder).json(row)
     }
 }

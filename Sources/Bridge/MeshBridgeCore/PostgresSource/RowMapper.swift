@@ -22,8 +22,7 @@ package struct RowMapper: Sendable {
         let selection: [SourceTable.Column] = settings.selection(from: table)
         let trimmed: Set<String> = mapping.delimitedFields.intersection(
             selection.filter(\.isPadded).map(\.name))
-        identifier = RowIdentifier(
-            table, selection: selection, addressFields: mapping.addressFields, trimmed: trimmed)
+        identifier = RowIdentifier(table, selection: selection, mapping: mapping, trimmed: trimmed)
         columns = identifier.columns
         tableVersion = TableVersion(table, settings: settings, trimmed: trimmed)
         version = tableVersion.text
@@ -134,12 +133,12 @@ package struct RowMapper: Sendable {
     }
 
     private func address(of row: [ColumnValue]) -> RecordAddress? {
-        try? RecordAddress(mapping.deletion(row: identifier.addressEncoder.json(row), topic: topic))
+        try? RecordAddress(mapping.deletion(row: identifier.addressJSON(of: row), topic: topic))
     }
 
     private func addressUnlessExcluded(of row: [ColumnValue]) throws -> RecordAddress? {
         if isFiltered, try !mapping.admits(row: conditionEncoder.json(row)) { return nil }
-        let json: [UInt8] = identifier.addressEncoder.json(row)
+        let json: [UInt8] = identifier.addressJSON(of: row)
         return RecordAddress(try mapping.deletion(row: json, topic: topic))
     }
 }

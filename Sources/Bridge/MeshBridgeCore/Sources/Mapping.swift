@@ -43,11 +43,13 @@ package struct Mapping: Sendable {
     package var addressFields: Set<String> { Set(addressPaths.compactMap(\.first)) }
 
     /// The `addressFields` whose length does not matter. In `{json.a}{json.b}`, only a fixed length
-    /// of `a` keeps different rows apart.
+    /// keeps different rows apart.
     var delimitedFields: Set<String> {
         let joined: [[String]] = memberPaths(of: key.undelimitedVariables)
         return addressFields.subtracting(joined.compactMap(\.first))
     }
+
+    var keyFields: Set<String> { Set(memberPaths(of: key.variables).compactMap(\.first)) }
 
     /// The top-level members of the body that the conditions read.
     package var conditionFields: Set<String> { Set(conditionPaths.compactMap(\.first)) }
