@@ -139,6 +139,8 @@ public final class MeshNode: Sendable {
 
     /// Creates a DNS-SD responder for this server's API.
     package func makeAdvertiser() -> ServiceAdvertiser {
-        ServiceAdvertiser(own: certificate, interfaces: configuration.interfaces, clock: clock)
+        ServiceAdvertiser(
+            own: certificate, interfaces: configuration.interfaces, clock: clock,
+            logger: parts.logger)
     }
 }

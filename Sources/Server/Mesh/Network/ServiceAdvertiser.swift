@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Logging
 package import MeshCore
 internal import MeshDiscovery
 internal import MeshTransport
@@ -13,6 +14,8 @@ package final class ServiceAdvertiser: Sendable {
     private let own: Certificate
     private let interfaces: [String]?
     private let clock: any NodeClock
+    private let logger: Logger
+    private let loggedErrors: Mutex<Set<String>> = Mutex([])
     /// The node's own loop stops first on a reload, and closing a port on it would then hang.
     private let loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()
     /// By interface, because each may announce only its own addresses (RFC 6762, §6.2).
@@ -26,7 +29,8 @@ package final class ServiceAdvertiser: Sendable {
         ServiceResponder.host(of: server.node)
     }
 
-    init(own: Certificate, interfaces: [String]?, clock: any NodeClock) {
+    init(own: Certificate, interfaces: [String]?, clock: any NodeClock, logger: Logger) {
+        self.logger = logger
         (self.own, self.interfaces, self.clock) = (own, interfaces, clock)
     }
 
@@ -43,6 +47,20 @@ package final class ServiceAdvertiser: Sendable {
                     server: ticket.node, site: ticket.site, node: own.node,
                     port: number, addresses: $0, isEncrypted: isEncrypted)
             })
+        logNewErrors()
+    }
+
+    private func logNewErrors() {
+        let offered: Set<String> = responders.withLock { Set($0.keys) }
+        var errors: Set<String> = []
+        for traffic in open().traffic where offered.contains(Self.interface(labelled: traffic.name))
+        {
+            if let error: String = traffic.error { errors.insert("\(traffic.name): \(error)") }
+        }
+        let logged: Set<String> = loggedErrors.withLock { exchange(&$0, with: errors) }
+        for error in errors.subtracting(logged).sorted() {
+            logger.log(.announceFailed, "Cannot advertise the API by DNS-SD on \(error)")
+        }
     }
 
     package func stop() async {

@@ -94,6 +94,7 @@ package enum LogCode: String, CaseIterable, Sendable {
 
     // The HTTP API.
     case pagePortClosed = "page_port_closed"
+    case announceFailed = "announce_failed"
     /// The TLS certificate is expiring, or cannot be read.
     case certificateEnds = "certificate_ends"
     case certificateUnread = "certificate_unread"
@@ -135,7 +136,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .probeFailed:
             .content
         case .certificateEnds, .certificateUnread, .certificateRenewed, .renewalIgnored,
-            .renewalFailed, .clientTimedOut, .operatorAction, .pagePortClosed:
+            .renewalFailed, .clientTimedOut, .operatorAction, .pagePortClosed, .announceFailed:
             .http
         case .settingsRead, .settingsWrong: .program
         }
@@ -156,7 +157,7 @@ package enum LogCode: String, CaseIterable, Sendable {
             .retentionFailed, .expiryFailed, .databaseRebuilt, .localStateCorrupt, .retryUnverified,
             .housekeepingFailed, .storeOperationFailed, .writtenTwice, .folderUnused,
             .erasureDelayed, .contentLinkClosed, .releaseEarly, .certificateEnds, .renewalFailed,
-            .pagePortClosed, .dataRejected:
+            .pagePortClosed, .announceFailed, .dataRejected:
             .warning
         case .seedWrong, .fleetNotSaved, .addressFailed, .rootNotKept, .secretNotKept,
             .approvalNotKept, .keySlotNotKept, .diskFull, .databaseCorrupt, .backupFailed,

@@ -11,6 +11,8 @@ from pathlib import Path
 import pytest
 from harness import Mesh, Sandbox, eventually
 
+pytestmark = pytest.mark.root
+OPTIONS = ["--discovery-enabled=true", "--http-listen=0.0.0.0:7373", "--http-plaintext"]
 INTERFACES = {"lan": ["10.9.1.1", "10.9.1.2"], "containers": ["10.9.2.1"]}
 
 
@@ -35,8 +37,8 @@ def ask(interface, names, seconds=1):
     return sorted(map(socket.inet_ntoa, addresses)), re.search(rb"holdfast-\w{8}", reply)[0].decode() + ".local"
 
 
-@pytest.mark.root
-def test_each_interface_announces_its_own_addresses_under_a_certified_name():
+@pytest.fixture(scope="module", autouse=True)
+def interfaces():
     commands = []
     for name, addresses in INTERFACES.items():
         commands += [
@@ -49,9 +51,20 @@ def test_each_interface_announces_its_own_addresses_under_a_certified_name():
     Path("/proc/sys/net/ipv4/conf/all/accept_local").write_text("1")
     for setting in Path("/proc/sys/net/ipv4/conf").glob("*/rp_filter"):
         setting.write_text("0")
+
+
+def test_a_port_that_another_program_holds_is_logged():
+    with Sandbox() as sandbox, socket.socket(type=socket.SOCK_DGRAM) as other:
+        other.bind(("0.0.0.0", 5353))
+        server = Mesh(sandbox).join("centre")
+        server.start(*OPTIONS)
+        server.wait_for_log("DNS-SD on lan: cannot listen on UDP port 5353: Address already in use")
+
+
+def test_each_interface_announces_its_own_addresses_under_a_certified_name():
     with Sandbox() as sandbox:
         server = Mesh(sandbox).join("centre")
-        server.start("--discovery-enabled=true", "--http-listen=0.0.0.0:7373", "--http-plaintext")
+        server.start(*OPTIONS)
         # Queries for other services must not use up the budget of 20 replies per second.
         names = ["_printer._tcp.local"] * 30 + ["_holdfast._tcp.local"]
         found = {name: eventually(lambda name=name: ask(name, names), name, 20) for name in INTERFACES}
