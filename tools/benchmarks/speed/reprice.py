@@ -4,7 +4,7 @@
 import time
 from functools import partial
 
-from benchbed import Bed, product_rows
+from benchbed import BIN, Bed, product_rows
 from harness import eventually
 from load import Result, get
 
@@ -58,7 +58,8 @@ class Reprice(Subject):
         stock = int(self.site.send("GET", f"/v1/records/rec/{ROWS - 1:08}").json()["stock"])
         if stock < self.lowest_stock:
             raise RuntimeError(f"the last product still has the stock {stock}")
-        if self.indexed:
+        # The index of 0.4.0, as a second build, lacks the time of a write.
+        if self.indexed and self.site.first.programs == BIN:
             changed = f"/v1/records/rec?_written_ms=gte.{self.start_ms}&total=true&limit=1"
             require_rows(self.site.send("GET", changed).json()["total"])
 
