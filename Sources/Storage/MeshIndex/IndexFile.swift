@@ -56,7 +56,7 @@ struct IndexFile {
             try IndexVacuum.enable(db)
             // The feed repeats the commits that a power failure loses.
             try db.execute(sql: "PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON")
-            let kibibytes: Int = db.options.isReadOnly ? 6144 : 8192
+            let kibibytes: Int = db.options.isReadOnly ? 4096 : 8192
             try db.execute(sql: "PRAGMA cache_size = -\(kibibytes); PRAGMA temp_store = MEMORY")
             try SQLFunctions.install(in: db)
         }
