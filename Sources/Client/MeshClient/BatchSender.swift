@@ -32,8 +32,9 @@ package struct BatchSender<Row: Sendable, Receipt: Sendable> {
     /// The most that a record adds to its key and value, unless it has many writers.
     private static var rowOverhead: Int { 256 }
 
-    private let rowsMax: Int
-    private let inFlightMax: Int
+    private var rowsMax: Int
+    private var inFlightMax: Int
+    private var isHalved: Bool = false
     private let stopsAtRefusal: Bool
     private let write: Write
     private var batch: Batch = Batch()
@@ -56,12 +57,19 @@ package struct BatchSender<Row: Sendable, Receipt: Sendable> {
     ///   - byteCount: the size of the row's key and value.
     package mutating func add(_ row: Row, keyHash: Int, byteCount: Int) async {
         let size: Int = byteCount + Self.rowOverhead
-        if batch.rows.count == rowsMax || batch.byteCount + size > Self.byteCountMax {
+        if batch.rows.count >= rowsMax || batch.byteCount + size > Self.byteCountMax {
             await flush()
         }
         batch.rows.append(row)
         batch.keys.insert(keyHash)
         batch.byteCount += size
+    }
+
+    /// Sends later rows in twice as many batches of half the size. Only the first call has effect.
+    package mutating func halveBatches() {
+        guard rowsMax > 1, !exchange(&isHalved, with: true) else { return }
+        rowsMax /= 2
+        inFlightMax *= 2
     }
 
     /// Ends the current batch, and returns once it is in flight.

@@ -69,6 +69,17 @@ import Testing
         #expect(journal.overlaps.map(\.count).max() == 3)
     }
 
+    @Test func `halved batches lose no row, and are halved only once`() async {
+        var sender = Sender(rowsMax: 4, inFlightMax: 1, stopsAtRefusal: true) { _ in .written(()) }
+        for row in 0..<12 {
+            if row >= 7 { sender.halveBatches() }
+            await sender.add(row, keyHash: row, byteCount: 0)
+        }
+        await sender.finish()
+        let batches = sender.takeResponses().map { Array($0.rows) }
+        #expect(batches == [[0, 1, 2, 3], [4, 5, 6], [7, 8], [9, 10], [11]])
+    }
+
     @Test func `batches that share a key are sent one after the other`() async {
         let journal = Journal()
         let key: @Sendable (Int) -> Int = { $0 % 5 }

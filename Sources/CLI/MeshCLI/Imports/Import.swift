@@ -43,7 +43,8 @@ struct Import: AsyncParsableCommand {
             "Skip and count the rows in which this column is empty. Repeatable.",
             valueName: "column"))
     var skipEmpty: [String] = []
-    @Option(help: "The number of rows per batch (1 to 1000).") var batch = 500
+    @Option(help: "The most rows per batch (1 to 1000). Batches that overwrite rows get half.")
+    var batch = 500
     @OptionGroup var table: TableFlags
     @OptionGroup var types: TypeFlags
     @Flag(help: "Store the column names in lower case.") var lowercaseNames = false
@@ -238,6 +239,9 @@ struct Import: AsyncParsableCommand {
                     tally.add(response, from: writer)
                     progress.show(rows: tally.writtenCount, done: tally.writtenCount)
                 }
+                // Tills wait for the running batch, and an overwrite costs twice as much as an
+                // insert. Idempotency keys need the same batches in every run.
+                if tally.counts.changed > 0, writer.fingerprint == nil { sender.halveBatches() }
             }
         } catch { badRow = Failure(of: name.locating(error)) ?? Failure("\(error)") }
         await sender.finish()
