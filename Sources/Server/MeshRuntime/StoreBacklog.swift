@@ -123,14 +123,12 @@ struct StoreBacklog {
         return ingests
     }
 
-    /// The sites whose digests the anti-entropy requests before the next commit will compare.
+    /// The sites whose digests the requests before the next commit will compare.
     var sitesToCompare: Set<String> {
         var sites: Set<String> = []
         for work in head {
             guard case .request(let request) = work else { break }
-            if case .computeSync(_, let session, _) = request {
-                sites.formUnion(session.peerSites ?? [])
-            }
+            sites.formUnion(request.sitesToCompare)
         }
         return sites
     }
@@ -160,5 +158,20 @@ struct StoreBacklog {
             }
         }
         return taken
+    }
+}
+
+extension StoreRequest {
+    /// The sites whose digests the request reads, as far as that is known beforehand.
+    var sitesToCompare: Set<String> {
+        switch self {
+        case .computeSync(_, let session, _): return session.peerSites ?? []
+        case .checkListing(_, let listing):
+            guard listing.root != nil, case .site(let site) = listing.scope.audience else {
+                return []
+            }
+            return [site]
+        default: return []
+        }
     }
 }

@@ -122,12 +122,11 @@ final class StoreRequestQueue: Sendable {
         }
     }
 
-    /// Lets the anti-entropy requests that wait together share one refresh of the digests.
+    /// Lets the rounds and probes that wait together share one refresh of the digests.
     private func prepareDigests(for request: StoreRequest, unlessAmong prepared: inout Set<String>)
     {
-        guard case .computeSync(_, let session, _) = request, let sites = session.peerSites,
-            !sites.isSubset(of: prepared)
-        else { return }
+        let sites: Set<String> = request.sitesToCompare
+        if sites.isSubset(of: prepared) { return }
         prepared = sites.union(state.withLock { $0.backlog.sitesToCompare })
         store.attempt("refresh the digests") { try store.prepareDigests(ofSites: prepared) }
     }

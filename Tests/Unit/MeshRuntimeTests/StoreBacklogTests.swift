@@ -95,6 +95,18 @@ import Testing
         expect([0], [0], [0], [4], [])
     }
 
+    @Test mutating func `probes with a digest share one refresh`() {
+        for number in 1...3 {
+            let link = LinkID(UInt64(number))
+            let scope = Scope(namespace: "orders", audience: .site("s\(number)"))
+            var listing = ScopeListing(scope: scope)
+            listing.root = number == 2 ? nil : .zero
+            backlog.add(.request(.checkListing(link, listing)), for: link)
+        }
+        _ = backlog.takeIngests(isContended: false)
+        #expect(backlog.sitesToCompare == ["s1", "s3"])
+    }
+
     @Test mutating func `performs a request after the earlier commits of its link`() throws {
         try receive(400, 401, in: "prices")
         backlog.add(.request(.countRecords), for: LinkID(1))
