@@ -58,7 +58,7 @@ def test_a_port_that_another_program_holds_is_logged():
         other.bind(("0.0.0.0", 5353))
         server = Mesh(sandbox).join("centre")
         server.start(*OPTIONS)
-        server.wait_for_log("DNS-SD on lan: cannot listen on UDP port 5353: Address already in use")
+        server.wait_for_log("DNS-SD on lan: cannot open a socket: Address already in use")
 
 
 def test_each_interface_announces_its_own_addresses_under_a_certified_name():
