@@ -127,6 +127,7 @@ def test_servers_are_listed_until_they_leave_the_replaced_tls_authority(sandbox,
     box.start()
     chain.ctl("fleet", "apply", chain.online)
     chain.wait_until_published()
+    chain.centre.wait_until_caught_up()
     chain.ctl("keys", "rotate", "all", "--confirm=acme", chain.online)
     # A directory that was rebuilt from root keys has no copy of the old authority.
     (retired,) = (sandbox.path / "keys").glob("tls-retired-*")
@@ -146,6 +147,8 @@ def test_servers_are_listed_until_they_leave_the_replaced_tls_authority(sandbox,
         shutil.copy(sandbox.path / f"{site}-{server.name}.pem", server.data / "ticket-tls.pem")
         server.stop()
         server.start()
+        # Without namespaces, a centre lists no tokens after a restart until a shop has reconnected.
+        chain.centre.wait_until_caught_up()
         eventually(lambda left=left: listed(*renew, "--dry-run") == left, f"the new certificate of {site}")
     assert chain.certificate("york.example")
     chain.ctl(*renew, chain.online)
