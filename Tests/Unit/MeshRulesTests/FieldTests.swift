@@ -67,6 +67,33 @@ import Testing
         #expect(try site.other.json(cards) == #"{"d":4}"#)
     }
 
+    @Test func `keeps a field that arrives after a patch`() async throws {
+        let site = try await MergeSite()
+        func writer(_ name: String) throws -> PeerWriter {
+            var writer = PeerWriter(site.mesh.identity(name))
+            writer.policies = site.attacker.policies
+            try site.one.reader.certificates.add(writer.identity.certificate)
+            return writer
+        }
+        func record(_ field: String, _ body: String?, seen: [Dot] = []) throws -> Record {
+            Record(
+                kind: body == nil ? .delete : .put, stamp: HybridTime(1), key: try RecordKey("p"),
+                part: Array(field.utf8), context: Context(seen), contentType: "",
+                body: Array((body ?? "").utf8))
+        }
+        let (first, second, third) = (try writer("a"), try writer("b"), try writer("c"))
+        let creation = first.message(cards, [try record("", ""), try record("d", "1")])
+        let change = second.message(
+            cards, [try record("b", "2"), try record("d", "2", seen: [first.dot(2)])])
+        let removal = third.message(cards, [try record("d", nil, seen: [second.dot(2)])])
+        // The change waits for the creation, but its header lets the removal in.
+        #expect(try await site.one.receive(change).stored == 0)
+        #expect(try await site.one.receive(removal).stored == 1)
+        try await site.one.patch(#"{"a":3}"#)
+        for message in [creation, change] { _ = try await site.one.receive(message) }
+        #expect(try site.one.json(cards) == #"{"a":3,"b":2}"#)
+    }
+
     @Test func `stores an empty object, and removes the fields that a put omits`()
         async throws
     {

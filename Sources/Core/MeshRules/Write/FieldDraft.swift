@@ -111,8 +111,11 @@ struct FieldDraft {
             removeAllFields(leavingMarker: true)
             return [RecordContent(.put)]
         }
-        let marker: [RecordContent] = hasValue ? [] : [RecordContent(.put)]
-        if !hasValue { hasObjectMarker = true }
+        // A marker would inherit the context of a removed field, and apply it to all fields. A patch
+        // would then remove those that have yet to arrive.
+        let isNew: Bool = !hasValue && (!isPatch || contextSizes.keys.allSatisfy(\.isEmpty))
+        let marker: [RecordContent] = isNew ? [RecordContent(.put)] : []
+        if isNew { hasObjectMarker = true }
         // Each changed field counts towards `fieldsMax`.
         contextSizes.reserveCapacity(next.count)
         contextSizes.merge(changes.lazy.map { ($0.field, 0) }) { known, _ in known }
