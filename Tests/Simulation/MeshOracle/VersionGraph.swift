@@ -52,7 +52,9 @@ public struct VersionGraph<Writer: Hashable & Sendable>: Sendable {
     public mutating func write(_ version: Version, over held: [Version]) {
         meet(held)
         // A write that supersedes a version also supersedes the earlier ones of that log.
-        let seen: [Version] = held.filter(version.mayReplace) + [version]
+        var seen: [Version] = held.filter(version.mayReplace) + [version]
+        // The whole key extends what each field has replaced to the other fields of those logs.
+        if version.field.isEmpty { seen += held.flatMap { entries[$0]?.replaces ?? [] } }
         var entry = Entry(number: nextNumber)
         for (old, oldEntry) in entries where version.mayReplace(old) {
             guard seen.contains(where: { $0.writer == old.writer && $0.sequence >= old.sequence })

@@ -42,6 +42,20 @@ import Testing
         #expect(coverage(of: name, by: [second], in: graph) == .covered)
     }
 
+    @Test func `lets the whole key replace the fields that precede a replaced one`() {
+        var graph = Graph()
+        let name = Graph.Version(writer: "a", sequence: 1, field: [1])
+        let price = Graph.Version(writer: "a", sequence: 2, field: [2])
+        let colour = Graph.Version(writer: "a", sequence: 3, field: [3])
+        let newPrice = Graph.Version(writer: "b", sequence: 1, field: [2])
+        for field in [name, price, colour] { graph.write(field, over: []) }
+        graph.write(newPrice, over: [price])
+        graph.write(third, over: [newPrice])
+        #expect(coverage(of: name, by: [newPrice], in: graph) == .missing)
+        #expect(coverage(of: name, by: [third], in: graph) == .covered)
+        #expect(coverage(of: colour, by: [third], in: graph) == .missing)
+    }
+
     @Test func `lets a version that no client wrote excuse only earlier writes`() {
         var graph = Graph()
         graph.write(first, over: [])
