@@ -67,6 +67,13 @@ import Testing
         #expect(try joined.write("A   ", "BC-D")?.key == "x/A   -BC-D")
     }
 
+    @Test(arguments: [("{json.a}-{json.b}", "york-A-1 "), ("{json.a}{json.b}", "yorkA-1 ")])
+    func `a site loses its padding even if the key keeps some`(template: String, key: String) throws
+    {
+        let write = try source("key: '\(template)', site: '{json.a}'").write("york  ", "A-1 ")
+        #expect(write?.site == "york" && write?.key == key)
+    }
+
     @Test func `a site loses its padding, and the value and the filter keep it`() throws {
         let shops: Source = try source("key: '{json.a}', site: '{json.b}', filter: {b: 'york '}")
         let body: [UInt8] = Array(#"{"a":"tea ","b":"york ","id":1}"#.utf8)

@@ -46,10 +46,14 @@ package struct Mapping: Sendable {
     /// keeps different rows apart.
     var delimitedFields: Set<String> {
         let joined: [[String]] = memberPaths(of: key.undelimitedVariables)
-        return addressFields.subtracting(joined.compactMap(\.first))
+        return addressFields.subtracting(keyOnlyFields.intersection(joined.compactMap(\.first)))
     }
 
-    var keyFields: Set<String> { Set(memberPaths(of: key.variables).compactMap(\.first)) }
+    /// The `addressFields` that neither the namespace nor the site reads.
+    var keyOnlyFields: Set<String> {
+        let others: [[String]] = memberPaths(of: namespace.variables + (site?.variables ?? []))
+        return addressFields.subtracting(others.compactMap(\.first))
+    }
 
     /// The top-level members of the body that the conditions read.
     package var conditionFields: Set<String> { Set(conditionPaths.compactMap(\.first)) }
