@@ -27,11 +27,11 @@ package struct BatchSender<Row: Sendable, Receipt: Sendable> {
         var byteCount: Int = 0
     }
 
-    /// Leaves a margin below the server's limit of 960 KiB for a batch.
-    private static var byteCountMax: Int { 800 << 10 }
     /// The most that a record adds to its key and value, unless it has many writers.
     private static var rowOverhead: Int { 256 }
 
+    /// Leaves a margin below the server's limit of 960 KiB for a batch.
+    private var byteCountMax: Int = 800 << 10
     private var rowsMax: Int
     private var inFlightMax: Int
     private var isHalved: Bool = false
@@ -57,7 +57,7 @@ package struct BatchSender<Row: Sendable, Receipt: Sendable> {
     ///   - byteCount: the size of the row's key and value.
     package mutating func add(_ row: Row, keyHash: Int, byteCount: Int) async {
         let size: Int = byteCount + Self.rowOverhead
-        if batch.rows.count >= rowsMax || batch.byteCount + size > Self.byteCountMax {
+        if batch.rows.count >= rowsMax || batch.byteCount + size > byteCountMax {
             await flush()
         }
         batch.rows.append(row)
@@ -69,6 +69,7 @@ package struct BatchSender<Row: Sendable, Receipt: Sendable> {
     package mutating func halveBatches() {
         guard rowsMax > 1, !exchange(&isHalved, with: true) else { return }
         rowsMax /= 2
+        byteCountMax /= 2
         inFlightMax *= 2
     }
 

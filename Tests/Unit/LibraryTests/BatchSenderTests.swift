@@ -80,6 +80,16 @@ import Testing
         #expect(batches == [[0, 1, 2, 3], [4, 5, 6], [7, 8], [9, 10], [11]])
     }
 
+    @Test func `batches of wide rows are halved too`() async {
+        var sender = Sender(rowsMax: 50, inFlightMax: 1, stopsAtRefusal: true) { _ in .written(()) }
+        for row in 0..<8 {
+            if row >= 4 { sender.halveBatches() }
+            await sender.add(row, keyHash: row, byteCount: 190 << 10)
+        }
+        await sender.finish()
+        #expect(sender.takeResponses().map(\.rows.count) == [4, 2, 2])
+    }
+
     @Test func `batches that share a key are sent one after the other`() async {
         let journal = Journal()
         let key: @Sendable (Int) -> Int = { $0 % 5 }

@@ -43,7 +43,7 @@ struct Import: AsyncParsableCommand {
             "Skip and count the rows in which this column is empty. Repeatable.",
             valueName: "column"))
     var skipEmpty: [String] = []
-    @Option(help: "The most rows per batch (1 to 1000). Batches that overwrite rows get half.")
+    @Option(help: "The most rows per batch (1 to 1000). It is halved after the first overwrite.")
     var batch = 500
     @OptionGroup var table: TableFlags
     @OptionGroup var types: TypeFlags
@@ -203,7 +203,7 @@ struct Import: AsyncParsableCommand {
         ) { await writer.write($0) }
     }
 
-    /// Sends the scanned rows to the server, in the same batches for a dry run as for a real one.
+    /// Sends the scanned rows to the server, even in a dry run.
     private func send(
         _ source: ImportSource, _ scan: FileScan, repeats: KeyCount.Repeats, client: NodeClient,
         merge: String?
@@ -241,7 +241,8 @@ struct Import: AsyncParsableCommand {
                 }
                 // Tills wait for the running batch, and an overwrite costs twice as much as an
                 // insert. Idempotency keys need the same batches in every run.
-                if tally.counts.changed > 0, writer.fingerprint == nil { sender.halveBatches() }
+                let overwrites: Bool = rewrite || tally.counts.changed > 0
+                if overwrites, writer.fingerprint == nil { sender.halveBatches() }
             }
         } catch { badRow = Failure(of: name.locating(error)) ?? Failure("\(error)") }
         await sender.finish()

@@ -266,6 +266,24 @@ class ImportWrites(ImportCase):
             run_import(name, save(content))
             self.assertEqual(records(name), rows)
 
+    def test_batches_are_halved_for_overwrites(self):
+        name = namespace()
+
+        def responses():
+            metrics = server.admin("GET", "/metrics").body.decode()
+            return int(re.search(r'mesh_http_requests_total\{class="2xx"\} (\d+)', metrics)[1])
+
+        def requests(price, *flags):
+            before = responses()
+            run_import(name, save("sku,price\n" + "".join(f"{n},{price}\n" for n in range(400))), "--batch=20", *flags)
+            return responses() - before
+
+        inserts = requests(1)
+        self.assertEqual(requests(1), inserts)
+        # Four batches are under way before the first response is read.
+        self.assertEqual(requests(2), inserts + 16)
+        self.assertEqual(requests(2, "--rewrite"), inserts + 20)
+
     def test_counters_are_set_to_the_values_of_the_file(self):
         name, copy = namespace("counter"), namespace("counter")
         file = save("sku,value\n001,5\n002,7\n003,0\n001,40\n")
