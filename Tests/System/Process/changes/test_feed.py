@@ -123,6 +123,34 @@ class OneServerTests(unittest.TestCase):
         (event,) = consumer.apply(json.loads(response.readline()))
         self.assertEqual((event["key"], event["deleted"]), ("old", True))
 
+    def test_a_paused_consumer_receives_everything(self):
+        consumer = self.namespace("paused", "log")
+        requests = [
+            ("POST", "/v1/changes", json.dumps(consumer.body())),
+            ("GET", "/v1/changes?namespace=paused", None, {"Accept": "application/x-ndjson"}),
+        ]
+        responses = []
+        for request in requests:
+            connection = http.client.HTTPConnection("127.0.0.1", self.server.http_port, timeout=10)
+            self.addCleanup(connection.close)
+            connection.request(*request)
+            responses.append(connection.getresponse())
+
+        def keys(response, count):
+            found = []
+            while len(found) < count:
+                line = json.loads(response.readline())
+                found += [event["key"] for event in line.get("events", [line]) if "key" in event]
+            return found
+
+        # These are several times the kernel's socket buffers.
+        written = [str(key) for key in range(300)]
+        for key in written:
+            put_all(self.server, "paused", [key], "x" * 60_000)
+        self.assertEqual([keys(response, len(written)) for response in responses], [written] * 2)
+        put_all(self.server, "paused", ["last"])
+        self.assertEqual([keys(response, 1) for response in responses], [["last"]] * 2)
+
     def test_cursors_survive_unrelated_overwrites(self):
         consumer = self.namespace("quiet")
         self.namespace("busy")
