@@ -94,6 +94,24 @@ import Testing
         #expect(try site.one.json(cards) == #"{"a":3,"b":2}"#)
     }
 
+    @Test func `replaces a hidden value when a patch creates the object`() async throws {
+        let site = try await MergeSite()
+        try await site.one.put(#"{"f":1}"#)
+        try await site.sync()
+        try await site.other.patch(#"{"f":2}"#)
+        _ = try await site.one.change(.delete)
+        let removal = Record(
+            kind: .delete, stamp: HybridTime(.max >> 1), key: try RecordKey("p"),
+            part: Array("f".utf8), context: .empty, contentType: "", body: [])
+        _ = try await site.one.receive(site.attacker.message(cards, [removal]))
+        try await site.sync()
+        #expect(try site.one.json(cards) == nil)
+        try await site.one.patch(#"{"a":1}"#)
+        let name = KeyName(scope: cards, key: try RecordKey("p"))
+        let live = try site.one.reader.read { try $0.versions(of: name) }
+        #expect(live.map(\.version.record.part).sorted { $0.count < $1.count } == [[], [97]])
+    }
+
     @Test func `stores an empty object, and removes the fields that a put omits`()
         async throws
     {

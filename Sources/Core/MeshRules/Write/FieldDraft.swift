@@ -16,6 +16,8 @@ struct FieldDraft {
     /// For each part with live versions, the most entries that its next version vector can have.
     private var contextSizes: [[UInt8]: Int] = [:]
     private var hasObjectMarker = false
+    /// Whether the live versions are all tombstones, and one of them is a field's.
+    private var hasOnlyRemovals: Bool
     /// The object's time to live; nil if the object is permanent.
     private var lifetime: Lifetime?
     /// Can be true although `lifetime` is nil, if a concurrent write made the object permanent.
@@ -25,6 +27,9 @@ struct FieldDraft {
         let fieldVersions = versions.filter { $0.merge == .fields }
         let shown: [RecordVersion] = Self.withoutHiddenAttempts(fieldVersions)
         let set = FieldSet(shown.map { ($0.record, $0.dot) })
+        hasOnlyRemovals =
+            fieldVersions.allSatisfy { $0.record.kind == .delete }
+            && fieldVersions.contains { !$0.record.part.isEmpty }
         values.reserveCapacity(fieldVersions.count)
         contextSizes.reserveCapacity(fieldVersions.count)
         for (name, field) in set.fields {
@@ -111,9 +116,9 @@ struct FieldDraft {
             removeAllFields(leavingMarker: true)
             return [RecordContent(.put)]
         }
-        // A marker would inherit the context of a removed field, and apply it to all fields. A patch
-        // would then remove those that have yet to arrive.
-        let isNew: Bool = !hasValue && (!isPatch || contextSizes.keys.allSatisfy(\.isEmpty))
+        // A marker would inherit the context of a removed field, and apply it to all fields. A
+        // patch would then remove those that have yet to arrive.
+        let isNew: Bool = !hasValue && !(isPatch && hasOnlyRemovals)
         let marker: [RecordContent] = isNew ? [RecordContent(.put)] : []
         if isNew { hasObjectMarker = true }
         // Each changed field counts towards `fieldsMax`.
@@ -156,6 +161,7 @@ struct FieldDraft {
         (values, conflicting) = ([:], [])
         contextSizes = [wholeObject: 0]
         hasObjectMarker = leavingMarker
+        hasOnlyRemovals = false
     }
 
     private static func members(
