@@ -37,6 +37,8 @@ public struct VersionGraph<Writer: Hashable & Sendable>: Sendable {
         /// The order of clients' writes, from 1. It is 0 for a version that no client wrote.
         let number: Int
         var replaces: Set<Version> = []
+        /// The versions that its server held and replaced, and those that they had seen.
+        var seen: Set<Version> = []
         /// It may also replace any version with a lower number, because it is or follows a version
         /// that a server wrote by itself.
         var mayReplaceBelow: Int = 0
@@ -52,10 +54,11 @@ public struct VersionGraph<Writer: Hashable & Sendable>: Sendable {
     public mutating func write(_ version: Version, over held: [Version]) {
         meet(held)
         // A write that supersedes a version also supersedes the earlier ones of that log.
-        var seen: [Version] = held.filter(version.mayReplace) + [version]
-        // The whole key extends what each field has replaced to the other fields of those logs.
-        if version.field.isEmpty { seen += held.flatMap { entries[$0]?.replaces ?? [] } }
+        let replaced: [Version] = held.filter(version.mayReplace)
         var entry = Entry(number: nextNumber)
+        entry.seen = Set(replaced + replaced.flatMap { entries[$0]?.seen ?? [] })
+        // The whole key extends what each field has seen to the other fields of those logs.
+        let seen: [Version] = (version.field.isEmpty ? Array(entry.seen) : replaced) + [version]
         for (old, oldEntry) in entries where version.mayReplace(old) {
             guard seen.contains(where: { $0.writer == old.writer && $0.sequence >= old.sequence })
             else { continue }

@@ -56,6 +56,20 @@ import Testing
         #expect(coverage(of: colour, by: [third], in: graph) == .missing)
     }
 
+    @Test func `does not extend what a field has seen if that field never arrived`() {
+        var graph = Graph()
+        let fields = [("c", 1, 1), ("c", 2, 2), ("a", 1, 2), ("a", 2, 3), ("b", 1, 3)].map {
+            Graph.Version(writer: $0.0, sequence: $0.1, field: [$0.2])
+        }
+        for (index, field) in fields.enumerated() {
+            graph.write(field, over: index > 0 ? [fields[index - 1]] : [])
+        }
+        let wholes = ["d", "e"].map { Graph.Version(writer: $0, sequence: 1) }
+        graph.write(wholes[0], over: [fields[4]])
+        graph.write(wholes[1], over: [wholes[0]])
+        #expect(coverage(of: fields[0], by: [wholes[1]], in: graph) == .missing)
+    }
+
     @Test func `lets a version that no client wrote excuse only earlier writes`() {
         var graph = Graph()
         graph.write(first, over: [])
