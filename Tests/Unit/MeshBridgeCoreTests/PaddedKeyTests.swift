@@ -74,6 +74,11 @@ import Testing
         #expect(write?.site == "york" && write?.key == key)
     }
 
+    @Test func `rows that would share a site and a key are refused`() throws {
+        let joined: Source = try source("key: '{json.a}{json.b}', site: '{json.a}{json.b}'")
+        #expect(throws: BridgeError.self) { try joined.write("ab ", "c  ") }
+    }
+
     @Test func `a site loses its padding, and the value and the filter keep it`() throws {
         let shops: Source = try source("key: '{json.a}', site: '{json.b}', filter: {b: 'york '}")
         let body: [UInt8] = Array(#"{"a":"tea ","b":"york ","id":1}"#.utf8)

@@ -20,7 +20,7 @@ struct RowIdentifier: Sendable {
         trimmed: Set<String>
     ) {
         let addressFields: Set<String> = mapping.addressFields
-        let keyFields: Set<String> = mapping.keyOnlyFields
+        let keyFields: Set<String> = mapping.keyFields
         let primaryKey: Set<String>? = table.uniqueIndexes.first { index in
             index.isPrimary && index.columns.isSubset(of: table.columns.map(\.name))
                 && table.partitions.allSatisfy { index.columns.isSubset(of: $0.identity) }

@@ -46,13 +46,16 @@ package struct Mapping: Sendable {
     /// keeps different rows apart.
     var delimitedFields: Set<String> {
         let joined: [[String]] = memberPaths(of: key.undelimitedVariables)
-        return addressFields.subtracting(keyOnlyFields.intersection(joined.compactMap(\.first)))
+        return addressFields.subtracting(keyFields.intersection(joined.compactMap(\.first)))
     }
 
-    /// The `addressFields` that neither the namespace nor the site reads.
-    var keyOnlyFields: Set<String> {
-        let others: [[String]] = memberPaths(of: namespace.variables + (site?.variables ?? []))
-        return addressFields.subtracting(others.compactMap(\.first))
+    /// The key's fields, except one that is the only variable of the namespace or the site, and so
+    /// keeps rows apart by itself.
+    var keyFields: Set<String> {
+        let others: [[MessageVariable]] = [namespace.variables, site?.variables ?? []]
+        let sole: [[String]] = others.filter { $0.count == 1 }.flatMap(memberPaths)
+        let all: [[String]] = memberPaths(of: key.variables)
+        return Set(all.compactMap(\.first)).subtracting(sole.compactMap(\.first))
     }
 
     /// The top-level members of the body that the conditions read.
