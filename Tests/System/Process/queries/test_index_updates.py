@@ -20,7 +20,8 @@ def indexed(server, namespace, names):
 
 def write(server, namespace, names):
     writes = [{"op": "put", "key": name[:64], "value": {"name": name}} for name in names]
-    assert server.post("/v1/batch", {"namespace": namespace, "writes": writes}).status < 300
+    for start in range(0, len(writes), 1000):
+        assert server.post("/v1/batch", {"namespace": namespace, "writes": writes[start : start + 1000]}).status < 300
 
 
 def rows_on_disk(server, namespace):
@@ -67,7 +68,8 @@ def test_short_queries_pass_eight_reports(mesh):
     server = Node(mesh, "centre")
     indexed(server, "menu", ["tea"])
     letters = random.Random(1)
-    indexed(server, "products", ["".join(letters.choices("ab", k=500)) + "c" for _ in range(250)])
+    # A query counts as short for 20 ms of CPU. These rows take about ten times that on a fast processor.
+    indexed(server, "products", ["".join(letters.choices("ab", k=500)) + "c" for _ in range(2500)])
     # This pattern has too many states for a DFA, so each row is slow.
     report = {"selector": {"name": {"$regex": "a[ab]{200}c"}}, "total": True, "limit": 1}
     expected = server.post("/v1/query/products", report).json()["total"]
