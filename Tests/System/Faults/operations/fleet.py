@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Performs operations on real servers, as an operator and a client would."""
 
+import hashlib
 import itertools
 import json
 import re
@@ -141,6 +142,8 @@ class Fleet:
 
     def _perform_on_target(self, operation: Operation, name: str) -> None:
         node = self.nodes[name]
+        if operation.kind in ("restore", "restore-dump", "replace", "revoke", "revoke-since"):
+            self._await_copies(self.model.servers[name])
         match operation.kind:
             case "stop":
                 self._await_versions()
@@ -184,6 +187,23 @@ class Fleet:
             return not any(one["server"] in online for view in views for one in view.get("outdated", []))
 
         eventually(are_known, "the centre to learn the versions of the online servers", self.patience)
+
+    def _await_copies(self, target: Disk) -> None:
+        """The centre writes a removal's backup copies after the removal, so the digests can agree before they exist."""
+        others = [self.nodes[disk.name] for disk in self.model.online if disk is not target]
+        needles = {self._removal_key(name).encode() for name in self.model.removals_held_only_by(target)}
+
+        def have_arrived() -> bool:
+            return needles <= set().union(*(node.search_files(needles) | node.search_rows(needles) for node in others))
+
+        if needles:
+            eventually(have_arrived, f"another server to store the removals of {target.name}", self.patience)
+
+    def _removal_key(self, name: str) -> str:
+        """The part of its record's key that identifies an erasure or a token's revocation."""
+        if name in self.erasures:
+            return self.erasures[name]
+        return f"revoked/{hashlib.blake2b(self.secrets[name].encode(), digest_size=32).hexdigest()[:32]}"
 
     def _subject(self, name: str, target: str) -> str:
         """Name the target by its ticket if its name could select a server that it has replaced."""

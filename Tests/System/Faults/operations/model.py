@@ -170,6 +170,17 @@ class Model:
     def members(self, site: str) -> list[Disk]:
         return [disk for disk in self.servers.values() if disk.site == site and not disk.revoked]
 
+    def removals_held_only_by(self, disk: Disk) -> list[str]:
+        """The erased keys and revoked tokens for which the other online servers depend on a backup copy."""
+        # A revocation gets no copies without its token.
+        tokens = {name: token for name, token in self.tokens.items() if token.creation.fate is Expect.PRESENT}
+        return [
+            name
+            for name, item in (*self.records.items(), *tokens.items())
+            if item.removal in (Expect.ERASED, Expect.REVOKED)
+            and [holder for holder in self.online if self.holds(holder, item.scope)] == [disk]
+        ]
+
     def holds_site(self, disk: Disk, site: str) -> bool:
         return site == disk.site or (disk.central and (site == CENTRE or slot(site) in self.slots[disk.site]))
 

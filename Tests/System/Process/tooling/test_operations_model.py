@@ -199,6 +199,16 @@ class Access(unittest.TestCase):
             scene.views[server].tokens["pos1"] = status
             self.assertEqual(scene.rules(), rules, (sequence, server, status))
 
+    def test_a_removal_depends_on_a_copy_once_it_has_one_online_holder(self):
+        removals = "token-revoke c1 pos1; token-revoke c1 pos2; erase c1 customer0; erase c1 customer1"
+        for stops, expected in (
+            ("stop b1", []),
+            ("stop c2", ["customer0"]),
+            ("stop b1; stop c2", ["customer0", "pos2"]),
+        ):
+            model = Model.after(parse(f"{removals}; {stops}"))
+            self.assertEqual(model.removals_held_only_by(model.servers["c1"]), expected, stops)
+
     def test_a_token_of_the_thief_is_discarded(self):
         scene = Scene("steal c1; token-create c1 shop1 t; revoke-since c2 c1")
         scene.views["a1"].tokens["t"] = 200
