@@ -37,7 +37,7 @@ class Failure(Exception):
 
 
 class Fleet:
-    """Reads the model only for names and scopes. Perform an operation here first, and then apply it to the model."""
+    """Reads the model but never changes it. Perform an operation here first, and then apply it to the model."""
 
     def __init__(self, sandbox: Sandbox, cluster: Database | None, model: Model, patience: float) -> None:
         self.sandbox, self.cluster, self.model, self.patience = sandbox, cluster, model, patience
@@ -142,7 +142,7 @@ class Fleet:
 
     def _perform_on_target(self, operation: Operation, name: str) -> None:
         node = self.nodes[name]
-        if operation.kind in ("restore", "restore-dump", "replace", "revoke", "revoke-since"):
+        if operation.kind in ("restore", "restore-dump", "replace"):
             self._await_copies(self.model.servers[name])
         match operation.kind:
             case "stop":
@@ -189,15 +189,17 @@ class Fleet:
         eventually(are_known, "the centre to learn the versions of the online servers", self.patience)
 
     def _await_copies(self, target: Disk) -> None:
-        """The centre writes a removal's backup copies after the removal, so the digests can agree before they exist."""
+        """Wait until other servers store backup copies of the removals that only the target holds.
+
+        The digests can agree before the centre has written a copy. A missing copy is no violation in itself, because
+        the target's backup may have the removal. The checks after the operation decide.
+        """
         others = [self.nodes[disk.name] for disk in self.model.online if disk is not target]
-        needles = {self._removal_key(name).encode() for name in self.model.removals_held_only_by(target)}
-
-        def have_arrived() -> bool:
-            return needles <= set().union(*(node.search_files(needles) | node.search_rows(needles) for node in others))
-
-        if needles:
-            eventually(have_arrived, f"another server to store the removals of {target.name}", self.patience)
+        missing = {self._removal_key(name).encode() for name in self.model.removals_held_only_by(target)}
+        deadline = time.monotonic() + self.patience
+        while missing and time.monotonic() < deadline:
+            time.sleep(0.1)
+            missing -= {key for node in others for key in node.search_files(missing) | node.search_rows(missing)}
 
     def _removal_key(self, name: str) -> str:
         """The part of its record's key that identifies an erasure or a token's revocation."""
