@@ -158,6 +158,10 @@ struct TokenCommand: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "revoke", abstract: "Revoke a token on all servers of its site.",
             discussion: """
+                The command returns once one server has stored the revocation. The others accept \
+                the token until the revocation reaches them, which for an offline server is when \
+                it reconnects.
+
                 Example:
                   meshctl token revoke pos.token
                 """)

@@ -43,7 +43,10 @@ struct Import: AsyncParsableCommand {
             "Skip and count the rows in which this column is empty. Repeatable.",
             valueName: "column"))
     var skipEmpty: [String] = []
-    @Option(help: "The most rows per batch (1 to 1000). It is halved after the first overwrite.")
+    @Option(
+        help:
+            "The most rows per batch (1 to 1000). Except in a log, an overwrite or --rewrite halves it."
+    )
     var batch = 500
     @OptionGroup var table: TableFlags
     @OptionGroup var types: TypeFlags
