@@ -462,6 +462,7 @@ package struct Engine {
     }
 
     private mutating func maintainTopology(_ now: Instant) {
+        topology.gateway.hasClone = hasClone(now)
         if topology.gateway.isCheckDue(now: now) { checkGateway(now) }
         topology.maintainUplink(
             links: links, keepAlive: keepAlive, membership: &membership, now: now, &out)

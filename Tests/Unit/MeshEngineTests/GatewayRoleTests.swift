@@ -36,11 +36,11 @@ import Testing
     }
 
     /// Links the neighbour, which claims the role, and makes the centre's address known.
-    private func linkGateway(_ harness: inout EngineHarness) -> LinkID {
+    private func linkGateway(_ harness: inout EngineHarness, priority: UInt8 = 9) -> LinkID {
         let (id, _) = harness.link(neighbour, dialled: false, wireVersion: 3)
         let presence = Presence(
             key: neighbourKey, mesh: EngineHarness.mesh, version: .init(incarnation: 1, counter: 1),
-            status: .alive, wan: .linked, priority: 9, port: 7374)
+            status: .alive, wan: .linked, priority: priority, port: 7374)
         var writer = WireWriter()
         Rumour.encode([.presence(presence, address: nil)], to: &writer)
         _ = harness.step(.message(id, LinkMessage.rumours(writer.bytes).encoded))
@@ -219,5 +219,29 @@ import Testing
         _ = harness.step(.hostState(host))
         _ = wait(&harness, 2, on: uplink)
         #expect(harness.engine.membership.presence.wan == .broken)
+    }
+
+    @Test func `is given up while a clone of the server runs, despite a winning hash`() {
+        var harness = EngineHarness(own)
+        let (uplink, _) = harness.link(centre, dialled: true)
+        let neighbourLink = linkGateway(&harness, priority: 0)
+        #expect(wait(&harness, 1, on: neighbourLink).closed.isEmpty)
+        #expect(harness.engine.membership.gateway == own.node)
+        _ = harness.step(.cloneBeaconReceived)
+        #expect(harness.wait(0.2).closed == [uplink])
+        _ = harness.step(.linkDown(uplink, reason: .otherGateway))
+        let presence = harness.engine.membership.presence
+        #expect(presence.wan == .broken)
+        // A new presence would meet the stopped clone's last one, and count as a new sighting.
+        _ = wait(&harness, 65, on: neighbourLink)
+        #expect(harness.engine.membership.presence == presence)
+    }
+
+    @Test func `stays with a cloned server that has no neighbour`() {
+        var harness = EngineHarness(own)
+        let (uplink, _) = harness.link(centre, dialled: true)
+        _ = harness.step(.cloneBeaconReceived)
+        #expect(wait(&harness, 65, on: uplink).closed.isEmpty)
+        #expect(harness.engine.membership.presence.wan == .linked)
     }
 }

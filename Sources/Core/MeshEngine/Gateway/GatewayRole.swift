@@ -20,6 +20,8 @@ struct GatewayRole {
 
     /// Whether this server leaves the role to others, whatever its priority.
     var isStandingBack: Bool = false
+    /// A peer keeps one link per node, so a server and its clone keep closing each other's uplink.
+    var hasClone: Bool = false
     private var uplink: Uplink = Uplink()
     private var monitor: GatewayMonitor = GatewayMonitor()
     /// The bytes that have arrived of each release (published set of files) being downloaded.
@@ -76,7 +78,7 @@ struct GatewayRole {
         let needsLink: Bool =
             membership.gateway == links.own.node
             && Self.hasUplinkAddress(ownSite: links.own.ticket.site, membership, plan: plan)
-        let isFailing: Bool = Self.areAllUplinksFailing(links, keepAlive, now: now)
+        let isFailing: Bool = hasClone || Self.areAllUplinksFailing(links, keepAlive, now: now)
         if isFailing { uplink.linkFailed(now: now) }
         let hasLink: Bool = !isFailing && Self.hasUplink(links, membership, plan: plan)
         var state: Presence.WAN = uplink.state(hasLink: hasLink, needsLink: needsLink, now: now)
