@@ -231,7 +231,7 @@ import Testing
         #expect(harness.wait(0.2).closed == [uplink])
         _ = harness.step(.linkDown(uplink, reason: .otherGateway))
         let presence = harness.engine.membership.presence
-        #expect(presence.wan == .broken)
+        #expect(presence.wan == .untried)
         // A new presence would meet the stopped clone's last one, and count as a new sighting.
         _ = wait(&harness, 65, on: neighbourLink)
         #expect(harness.engine.membership.presence == presence)
@@ -241,7 +241,9 @@ import Testing
         var harness = EngineHarness(own)
         let (uplink, _) = harness.link(centre, dialled: true)
         _ = harness.step(.cloneBeaconReceived)
-        #expect(wait(&harness, 65, on: uplink).closed.isEmpty)
+        #expect(wait(&harness, 30, on: uplink).closed.isEmpty)
+        #expect(harness.engine.membership.presence.wan == .untried)
+        #expect(wait(&harness, 35, on: uplink).closed.isEmpty)
         #expect(harness.engine.membership.presence.wan == .linked)
     }
 }

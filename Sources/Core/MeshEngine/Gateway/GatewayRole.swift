@@ -78,7 +78,7 @@ struct GatewayRole {
         let needsLink: Bool =
             membership.gateway == links.own.node
             && Self.hasUplinkAddress(ownSite: links.own.ticket.site, membership, plan: plan)
-        let isFailing: Bool = hasClone || Self.areAllUplinksFailing(links, keepAlive, now: now)
+        let isFailing: Bool = Self.areAllUplinksFailing(links, keepAlive, now: now)
         if isFailing { uplink.linkFailed(now: now) }
         let hasLink: Bool = !isFailing && Self.hasUplink(links, membership, plan: plan)
         var state: Presence.WAN = uplink.state(hasLink: hasLink, needsLink: needsLink, now: now)
@@ -88,6 +88,8 @@ struct GatewayRole {
         {
             state = .untried
         }
+        // No neighbour may rely on this uplink, but one without its own still has a route.
+        if hasClone, state == .linked { state = .untried }
         membership.declare(wan: state)
     }
 
