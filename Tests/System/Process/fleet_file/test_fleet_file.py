@@ -176,6 +176,8 @@ def test_unused_tickets_are_reissued_for_corrected_seeds_and_a_retired_key(sandb
 
     kept = (mesh.keys / "tickets").read_text().splitlines()[-1].split()[0][-12:]
     centre.ctl("keys", "rotate", "enrol", f"--include={kept}", "--confirm=test")
+    # The rotation restarts the centre, which has no namespaces and so lists no tokens until the shop reconnects.
+    centre.wait_until_caught_up()
     plan = fleet(centre, "apply", text, "--confirm=test").stdout
     assert re.findall("~ ticket of (.*)", plan) == ["york/b: its key was retired"]
     assert fleet(centre, "diff", text).stdout == ""
