@@ -158,8 +158,7 @@ package struct Engine {
         case .cloneBeaconReceived, .cloneDetected:
             // Another process has this node's key. Send a beacon soon so that it notices too,
             // because until then its health reports overwrite this server's.
-            if !hasClone(now) { beacons.expedite(now: now) }
-            selfCheck.cloneDetected(now: now)
+            if selfCheck.cloneDetected(now: now) { beacons.expedite(now: now) }
         case .hostState(let state): selfCheck.host = state
         case .maintenance(let fact): if selfCheck.update(fact) { publishReport(now) }
         case .storeCounted(let counts): didCountRecords(counts, now)

@@ -66,7 +66,12 @@ struct SelfCheck {
 
     var isDiskFailing: Bool { isDiskFull || host.diskCondition != .working }
 
-    mutating func cloneDetected(now: Instant) { cloneLastSeen = now }
+    /// Returns whether no clone was known until now.
+    mutating func cloneDetected(now: Instant) -> Bool {
+        let isNew: Bool = !hasClone(now: now)
+        cloneLastSeen = now
+        return isNew
+    }
 
     /// A failing disk is reported at once, without waiting for `issues`.
     var mayReport: Bool { !awaitsIssues || isDiskFailing }
