@@ -63,7 +63,10 @@ def parse() -> tuple[argparse.Namespace, list[Row]]:
 
 
 def run_rows(rows: Sequence[Row], options: argparse.Namespace) -> Iterator[tuple[Row, Result]]:
-    """Each row runs in a process of its own, which owns its namespaces. Results come as they are ready."""
+    """Each row runs in a process of its own, which owns its namespaces. Results come as they are ready.
+
+    Linux shares the processors among sessions, so each row has one, like any other mesh that `tools/check` runs.
+    """
     stopping, starting = threading.Event(), threading.Semaphore(len(SAMPLE))
 
     def run(row: Row) -> tuple[Row, Result]:
@@ -74,7 +77,9 @@ def run_rows(rows: Sequence[Row], options: argparse.Namespace) -> Iterator[tuple
         keep = [options.keep.resolve() / row.name.replace(":", "-")] if options.keep else []
         command = [sys.executable, "-m", "faults.trial", row.name, options.programs, *keep]
         deadline = time.monotonic() + ROW_SECONDS_MAX
-        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        with subprocess.Popen(
+            command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, start_new_session=True
+        ) as process:
             while True:
                 try:
                     output, errors = process.communicate(timeout=1)
