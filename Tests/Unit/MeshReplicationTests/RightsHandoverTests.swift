@@ -119,6 +119,22 @@ import Testing
         }
     }
 
+    @Test func `waits for the end of a release, which the neighbour may already have written`() {
+        var returned: RightsDirectory = directory(at: c)
+        func stop(_ peers: [NodeID: Peer], after seconds: Int) -> RightsHandover {
+            RightsHandover(returned, peers: peers, stoppingFor: .seconds(seconds))
+        }
+        returned.apply(.released([c]))
+        #expect(stop([a: caughtUpPeer()], after: 1).changes.isEmpty)
+        #expect(!stop([a: caughtUpPeer(willing: nil)], after: 0).mayStop)
+        #expect(!stop([a: caughtUpPeer()], after: 4).mayStop)
+        #expect(stop([a: caughtUpPeer()], after: 5).mayStop)
+        #expect(stop([a: caughtUpPeer(stopping: true)], after: 0).mayStop)
+        #expect(stop([:], after: 0).mayStop)
+        returned.apply(.released([]))
+        #expect(stop([a: caughtUpPeer()], after: 1).changes.map(\.next.holder) == [a])
+    }
+
     @Test func `stops the lender from using its rights before the offer is stored`() {
         var lender: RightsDirectory = directory(at: b)
         lender.apply(.givingAway(lender.custody(of: b)))

@@ -86,8 +86,8 @@ package struct RightsHandover: Sendable {
             return false
         }
         // Rights that are on their way back to this server have to be lent again.
-        let custody: RightsCustody = directory.custody(of: own)
-        guard custody.holder == own, !directory.released.contains(own) else { return true }
+        // So do released ones, because a running neighbour is about to end the release.
+        guard directory.custody(of: own).holder == own else { return true }
         return borrower == nil && (haveAllResponded || stoppingFor >= Self.responseTimeout)
     }
 
