@@ -135,6 +135,20 @@ import Testing
         #expect(stop([a: caughtUpPeer()], after: 1).changes.map(\.next.holder) == [a])
     }
 
+    @Test func `waits for the borrower's response, which a return of the rights may precede`() {
+        func mayStop(_ record: RightsCustody, _ peer: Peer, after seconds: Int) -> Bool {
+            RightsHandover(
+                directory(at: c, [record]), peers: [a: peer], stoppingFor: .seconds(seconds)
+            ).mayStop
+        }
+        let lent = RightsCustody(of: c, serial: 2, from: a, to: a)
+        #expect(!mayStop(lent, caughtUpPeer(willing: nil), after: 1))
+        #expect(mayStop(lent, caughtUpPeer(willing: nil), after: 2))
+        #expect(!mayStop(lent, caughtUpPeer(), after: 0))
+        #expect(mayStop(lent, caughtUpPeer(), after: 1))
+        #expect(!mayStop(RightsCustody(of: c, serial: 3, from: a, to: c), caughtUpPeer(), after: 2))
+    }
+
     @Test func `stops the lender from using its rights before the offer is stored`() {
         var lender: RightsDirectory = directory(at: b)
         lender.apply(.givingAway(lender.custody(of: b)))

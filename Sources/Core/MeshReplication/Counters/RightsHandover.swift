@@ -85,10 +85,12 @@ package struct RightsHandover: Sendable {
         guard openOffers.allSatisfy({ peers[$0.holder] == nil && peerHasOffers }) else {
             return false
         }
-        // Rights that are on their way back to this server have to be lent again.
-        // So do released ones, because a running neighbour is about to end the release.
-        guard directory.custody(of: own).holder == own else { return true }
-        return borrower == nil && (haveAllResponded || stoppingFor >= Self.responseTimeout)
+        // A neighbour may have returned the rights or ended their release. Such rights would be
+        // stranded here, so this server waits for the responses, and lends the rights again.
+        let isDoneWaiting: Bool = haveAllResponded || stoppingFor >= Self.responseTimeout
+        if directory.custody(of: own).holder == own { return isDoneWaiting && borrower == nil }
+        // A response can overtake an offer that is still being stored.
+        return isDoneWaiting && stoppingFor >= Self.lendingDelay
     }
 
     private var openOffers: [RightsCustody] {
