@@ -34,6 +34,10 @@ class Consumer(threading.Thread):
                 response = self.server.post("/v1/leases/kitchen/events", request | report)
             except OSError:
                 return
+            if response.status == 503:
+                # The server has not taken the report, and would deliver the event again without it.
+                time.sleep(0.1)
+                continue
             report = {}
             self.fence = response.json().get("fence")
             if event := response.json().get("event"):
