@@ -129,7 +129,9 @@ def test_a_feed_that_sent_the_losing_attempt_corrects_it_and_a_consumer_does_not
         return loser.post("/v1/leases/kitchen/events", {"instance": "i", "namespace": "sales", **report}).json()
 
     handled = eventually(lambda: consume().get("event"), "the consumer's event")
-    assert not consume(done=handled["id"]).get("event")
+    reported = consume(done=handled["id"])
+    assert reported["held"]
+    assert not reported.get("event")
 
     winner.start()
     eventually(lambda: all(node.get("sales/1?site=s1").json() == won for node in (centre, loser)), "the winner")

@@ -35,7 +35,7 @@ class Consumer(threading.Thread):
             except OSError:
                 return
             if response.status == 503:
-                # The server has not taken the report, and would deliver the event again without it.
+                # The server may not have taken the report, and would deliver the event again without it.
                 time.sleep(0.1)
                 continue
             report = {}

@@ -55,6 +55,7 @@ def test_a_restored_server_flags_the_orders_that_it_gets_back(centre):
 def test_a_write_that_two_servers_applied_is_one_event(centre):
     a = site_server(centre, "register")
     b = centre.add("b", "york")
+    a.wait_for_states("b", "alive")
     key = {"Idempotency-Key": "order-7"}
     centre.stop()
     a.stop()
