@@ -7,7 +7,7 @@ Without them, a view that crashed or listed no server would make no false claim.
 from collections.abc import Iterator, Sequence
 
 from .claims import EVERYONE, Answer, Aspect, Claim, claims_of, site_of
-from .judge import CENTRE, Finding, Kind, Truth, is_in_scope, is_link_to_other_shop, is_suspicion_at_copy, subjects_of
+from .judge import CENTRE, Finding, Kind, Truth, is_cut_off_by_copy, is_in_scope, is_link_to_other_shop, subjects_of
 
 
 def omissions(answers: Sequence[Answer], truth: Truth, silenced: frozenset[str]) -> list[Finding]:
@@ -40,11 +40,8 @@ def contradictions(answers: Sequence[Answer], truth: Truth) -> list[Finding]:
     """Views of one observer that differ about one server. `why` is exempt: it also explains the path to the server."""
     claims = [claim for answer in answers if not answer.view.endswith("why") for claim in claims_of(answer)]
     claims = [claim for claim in claims if claim.aspect is Aspect.HEALTH and not is_link_to_other_shop(claim)]
-    # Such a suspicion comes and goes between two requests.
-    claims = [claim for claim in claims if not is_suspicion_at_copy(claim, truth)]
-    # A lone server and its clone take each other's only link, so the centre really comes and goes.
-    if "copied" in truth.codes and truth.members == truth.targets | {CENTRE}:
-        claims = [claim for claim in claims if claim.answer.observer == CENTRE or claim.subject != CENTRE]
+    # Such a loss comes and goes between two requests.
+    claims = [claim for claim in claims if not is_cut_off_by_copy(claim, truth)]
     # At the centre, no_peers says that every site is offline, and is no verdict on the centre.
     claims = [claim for claim in claims if (claim.subject, claim.code) != (CENTRE, "no_peers")]
     # An incident names the server that caused it, but is a verdict on its site.

@@ -213,10 +213,13 @@ def _accuses(claim: Claim, truth: Truth) -> bool:
     return not claim.is_well and not is_true and ACCUSATION.match(claim.code) is not None
 
 
-def is_suspicion_at_copy(claim: Claim, truth: Truth) -> bool:
+def is_cut_off_by_copy(claim: Claim, truth: Truth) -> bool:
     """A peer keeps one link per node, so a server and its copy take turns in losing contact with it."""
-    is_copied = claim.answer.observer in truth.targets and "copied" in truth.codes
-    return is_copied and (claim.code == "suspect" or claim.said == "health unknown")
+    if claim.is_well or claim.answer.observer not in truth.targets or "copied" not in truth.codes:
+        return False
+    # While the copy has all the links, the server has no route to the centre. A site's summary has no code.
+    has_no_route = (claim.subject, claim.code) in ((CENTRE, "away"), (site_of(CENTRE), ""))
+    return has_no_route or claim.code == "suspect" or claim.said == "health unknown"
 
 
 def is_link_to_other_shop(claim: Claim) -> bool:
@@ -231,7 +234,7 @@ def _why_false_red(claim: Claim, truth: Truth) -> str | None:
     subjects = subjects_of(claim, truth) or sorted(truth.members)
     if claim.subject in truth.members and not is_in_scope(claim.subject, observer):
         return None if is_link_to_other_shop(claim) else "a shop reports only on its own servers and the centre"
-    if claim.is_well or is_suspicion_at_copy(claim, truth):
+    if claim.is_well or is_cut_off_by_copy(claim, truth):
         return None
     if _accuses(claim, truth):
         return "it has no such fault"

@@ -273,10 +273,14 @@ class CopiedObserverTests(unittest.TestCase):
             self.assertEqual(verdict(self.COPIED, status(B, issue(code, A))), [(RED, A)], code)
         self.assertEqual(verdict(self.COPIED, status(B)), [(GREEN, B)])
 
-    def test_only_a_lone_server_may_lose_the_centre_between_two_requests(self):
-        answers = [peers(B, CENTRE, state="away"), peers(B, CENTRE)]
-        self.assertEqual(len(contradictions(answers, self.COPIED)), 1)
-        self.assertEqual(contradictions(answers, replace(self.COPIED, members=frozenset({CENTRE, B}))), [])
+    def test_only_the_copied_server_may_lose_the_centre(self):
+        for observer, expected in ((B, []), (A, [(RED, "hq"), (RED, CENTRE)])):
+            self.assertEqual(verdict(self.COPIED, sites(observer, "hq", "dark", issue("away", CENTRE))), expected)
+            answers = [peers(observer, CENTRE, state="away"), peers(observer, CENTRE)]
+            self.assertEqual(bool(contradictions(answers, self.COPIED)), bool(expected))
+
+    def test_it_may_raise_no_other_alarm_about_the_centre(self):
+        self.assertEqual(verdict(self.COPIED, sites(B, "hq", "trouble", issue("behind", CENTRE))), [(RED, CENTRE)])
 
     def test_only_its_suspicion_may_differ_from_one_request_to_the_next(self):
         for observer, state, count in ((B, "suspect", 0), (B, "away", 1), (CENTRE, "suspect", 1)):
