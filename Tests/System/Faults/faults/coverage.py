@@ -42,6 +42,9 @@ def contradictions(answers: Sequence[Answer], truth: Truth) -> list[Finding]:
     claims = [claim for claim in claims if claim.aspect is Aspect.HEALTH and not is_link_to_other_shop(claim)]
     # Such a loss comes and goes between two requests.
     claims = [claim for claim in claims if not is_cut_off_by_copy(claim, truth)]
+    # A lone server and its clone take each other's only link, so the centre really comes and goes.
+    if "copied" in truth.codes and truth.members == truth.targets | {CENTRE}:
+        claims = [claim for claim in claims if claim.answer.observer == CENTRE or claim.subject != CENTRE]
     # At the centre, no_peers says that every site is offline, and is no verdict on the centre.
     claims = [claim for claim in claims if (claim.subject, claim.code) != (CENTRE, "no_peers")]
     # An incident names the server that caused it, but is a verdict on its site.

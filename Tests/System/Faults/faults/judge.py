@@ -217,9 +217,12 @@ def is_cut_off_by_copy(claim: Claim, truth: Truth) -> bool:
     """A peer keeps one link per node, so a server and its copy take turns in losing contact with it."""
     if claim.is_well or claim.answer.observer not in truth.targets or "copied" not in truth.codes:
         return False
-    # While the copy has all the links, the server has no route to the centre. A site's summary has no code.
-    has_no_route = (claim.subject, claim.code) in ((CENTRE, "away"), (site_of(CENTRE), ""))
-    return has_no_route or claim.code == "suspect" or claim.said == "health unknown"
+    # While the copy has all the links, the server has no route to the centre. Each issue is a claim of its own.
+    if claim.subject == CENTRE and (claim.code == "away" or claim.said == "health issues"):
+        return True
+    if claim.subject == site_of(CENTRE) and claim.said.startswith(("dark", "0 of ")):
+        return True
+    return claim.code == "suspect" or claim.said == "health unknown"
 
 
 def is_link_to_other_shop(claim: Claim) -> bool:

@@ -276,13 +276,21 @@ class CopiedObserverTests(unittest.TestCase):
     def test_only_the_copied_server_may_lose_the_centre(self):
         for observer, expected in ((B, []), (A, [(RED, "hq"), (RED, CENTRE)])):
             self.assertEqual(verdict(self.COPIED, sites(observer, "hq", "dark", issue("away", CENTRE))), expected)
-            answers = [peers(observer, CENTRE, state="away"), peers(observer, CENTRE)]
+            health = {"state": "issues", "issues": [issue("away", CENTRE)]}
+            answers = [peers(observer, CENTRE, state="away", health=health), peers(observer, CENTRE)]
+            self.assertEqual(bool(verdict(self.COPIED, *answers)), bool(expected))
             self.assertEqual(bool(contradictions(answers, self.COPIED)), bool(expected))
 
     def test_it_may_raise_no_other_alarm_about_the_centre(self):
-        self.assertEqual(verdict(self.COPIED, sites(B, "hq", "trouble", issue("behind", CENTRE))), [(RED, CENTRE)])
+        answer = sites(B, "hq", "troubled", issue("behind", CENTRE))
+        self.assertEqual(verdict(self.COPIED, answer), [(RED, "hq"), (RED, CENTRE)])
 
-    def test_only_its_suspicion_may_differ_from_one_request_to_the_next(self):
+    def test_only_a_lone_server_may_change_any_verdict_on_the_centre_between_two_requests(self):
+        answers = [status(B, issue("sync_pending", CENTRE)), peers(B, CENTRE)]
+        self.assertEqual(len(contradictions(answers, self.COPIED)), 1)
+        self.assertEqual(contradictions(answers, replace(self.COPIED, members=frozenset({CENTRE, B}))), [])
+
+    def test_only_its_suspicion_of_a_neighbour_may_differ_from_one_request_to_the_next(self):
         for observer, state, count in ((B, "suspect", 0), (B, "away", 1), (CENTRE, "suspect", 1)):
             answers = [peers(observer, A, state=state), peers(observer, A)]
             self.assertEqual(len(contradictions(answers, self.COPIED)), count)
