@@ -58,9 +58,9 @@ def metrics(observer, *lines, ready=1):
     return Answer("/metrics", observer, 200, "\n".join([f"mesh_ready {ready}", *lines]))
 
 
-def site_metrics(alive=2, trouble=0):
+def site_metrics(alive=2, trouble=0, observer=CENTRE, site="s1"):
     values = {"servers": 2, "servers_alive": alive, "trouble": trouble}
-    return metrics(CENTRE, *(f'mesh_site_{name}{{site="s1"}} {value}' for name, value in values.items()))
+    return metrics(observer, *(f'mesh_site_{name}{{site="{site}"}} {value}' for name, value in values.items()))
 
 
 def verdict(truth, *answers):
@@ -284,6 +284,14 @@ class CopiedObserverTests(unittest.TestCase):
     def test_it_may_raise_no_other_alarm_about_the_centre(self):
         answer = sites(B, "hq", "troubled", issue("behind", CENTRE))
         self.assertEqual(verdict(self.COPIED, answer), [(RED, "hq"), (RED, CENTRE)])
+
+    def test_its_metrics_may_show_the_centre_as_dark_but_not_as_troubled(self):
+        for observer, alive, is_false in ((B, 0, False), (A, 0, True), (B, 2, True)):
+            answer = site_metrics(alive, 1, observer, "hq")
+            self.assertEqual((RED, "hq") in verdict(self.COPIED, answer), is_false, (observer, alive))
+
+    def test_it_may_not_show_issues_of_its_neighbour(self):
+        self.assertEqual(verdict(self.COPIED, peers(B, A, health={"state": "issues", "issues": []})), [(RED, A)])
 
     def test_only_a_lone_server_may_change_any_verdict_on_the_centre_between_two_requests(self):
         answers = [status(B, issue("sync_pending", CENTRE)), peers(B, CENTRE)]
