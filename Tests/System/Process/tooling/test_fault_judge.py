@@ -281,6 +281,9 @@ class CopiedObserverTests(unittest.TestCase):
             self.assertEqual(bool(verdict(self.COPIED, *answers)), bool(expected))
             self.assertEqual(bool(contradictions(answers, self.COPIED)), bool(expected))
 
+    def test_it_may_call_no_other_site_dark(self):
+        self.assertEqual(verdict(self.COPIED, sites(B, "s2", "dark")), [(RED, "s2")])
+
     def test_it_may_raise_no_other_alarm_about_the_centre(self):
         answer = sites(B, "hq", "troubled", issue("behind", CENTRE))
         self.assertEqual(verdict(self.COPIED, answer), [(RED, "hq"), (RED, CENTRE)])
