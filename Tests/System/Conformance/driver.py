@@ -42,8 +42,9 @@ class Driver:
             name,
             *map(str, BROWSERS[name]),
         ]
+        # A session has its own share of the processors, so a browser cannot starve the test's server and proxy.
         self._process = subprocess.Popen(
-            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment, process_group=0
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment, start_new_session=True
         )
         threading.Thread(target=self._read, daemon=True).start()
 
