@@ -26,14 +26,17 @@ final class Discovery: Sendable {
     private let engine: EngineHandle
     private let counters: NodeCounters
     private let clock: any NodeClock
+    /// This is false while a standby may have taken over. The two share a key but are not clones.
+    private let isExclusive: @Sendable () -> Bool
 
     init(
         identity: DataDirectory.Identity, incarnation: Incarnation,
         configuration: MeshConfiguration, engine: EngineHandle, counters: NodeCounters,
-        clock: any NodeClock
+        clock: any NodeClock, isExclusive: @escaping @Sendable () -> Bool
     ) {
         (self.identity, self.incarnation, self.engine) = (identity, incarnation, engine)
         (self.configuration, self.counters, self.clock) = (configuration, counters, clock)
+        self.isExclusive = isExclusive
     }
 
     /// Tells the engine its own addresses, and in which networks it may dial those of peers.
@@ -46,9 +49,9 @@ final class Discovery: Sendable {
 
     func cost(of interface: String?) -> Int { costs.withLock { $0[interface] } }
 
-    /// - Returns: nil if discovery is off.
+    /// - Returns: nil if discovery is off, or if a standby may have taken over.
     func beacon(port: UInt16, counter: UInt64) -> [UInt8]? {
-        guard configuration.discovery else { return nil }
+        guard configuration.discovery, isExclusive() else { return nil }
         let secret: MeshSecret = identity.secrets.newest
         return Beacon(
             epoch: secret.epoch, node: identity.certificate.node, incarnation: incarnation,
@@ -134,7 +137,7 @@ final class Discovery: Sendable {
         }
         if isOwn {
             // Another process with this server's key is a clone, or a restored disk.
-            if beacon.incarnation != incarnation {
+            if beacon.incarnation != incarnation, isExclusive() {
                 counters.count(.duplicateNode)
                 engine.post(.cloneBeaconReceived)
             }

@@ -134,7 +134,8 @@ struct NodeRunner: Sendable {
         let discovery = Discovery(
             identity: store.reader.identity, incarnation: store.reader.incarnation,
             configuration: configuration, engine: parts.engine, counters: parts.counters,
-            clock: parts.clock)
+            clock: parts.clock,
+            isExclusive: { [reader = store.reader] in reader.availability.isExclusive })
         discovery.publishNetworks()
         let links = LinkHandler(
             parts.connections, store: store.reader, engine: parts.engine, content: parts.content,
