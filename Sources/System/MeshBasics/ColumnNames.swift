@@ -5,7 +5,7 @@
 /// Each name is packed into an integer, so a lookup does not allocate.
 public struct ColumnNames: Sendable {
     private let keys: [UInt128]
-    /// Each slot has the index of its first column, or 255 if that is less. A search starts there.
+    /// A search starts at the first column of its slot, whose index is capped at 255.
     private var starts: SIMD64<UInt8> = .zero
 
     /// Ignores case, as SQL does. A name that occurs twice matches neither column.
