@@ -42,7 +42,7 @@ class Driver:
             name,
             *map(str, BROWSERS[name]),
         ]
-        # A session has its own share of the processors, so a browser cannot starve the test's server and proxy.
+        # Autogroups give a session its own share of the processors, so that a browser does not starve the server.
         self._process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment, start_new_session=True
         )

@@ -41,6 +41,7 @@ def raise_priority_once():
     """A browser holds requests while it does its own work, which takes seconds if it must share a busy processor.
 
     Its start keeps the normal priority, so that it does not starve other tests.
+    This matters only without autogroups, as in a container.
     """
     subprocess.run(["renice", "-15", "--pgrp", str(os.getpid())], stdout=sys.stderr, check=False)
 
