@@ -37,7 +37,7 @@ public struct ColumnNames: Sendable {
 
     /// Maps a key to one of the 64 slots by Fibonacci hashing.
     @inlinable @inline(__always) static func slot(of key: UInt128) -> Int {
-        let folded: UInt64 = UInt64(truncatingIfNeeded: key ^ (key >> 64))
+        let folded = UInt64(truncatingIfNeeded: key ^ (key >> 64))
         return Int((folded &* 0x9E37_79B9_7F4A_7C15) >> 58)
     }
 
