@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """A holder and its standby share a key, but must not take each other for clones."""
 
+import re
 import time
 
 import pytest
+from harness import eventually
 from harness.pgcluster import url_of
 
 from .suite import StoreTest
@@ -12,6 +14,12 @@ from .suite import StoreTest
 pytestmark = pytest.mark.root
 DISCOVERY = ["--discovery-enabled=true", "--discovery-interfaces=lo"]
 BEACON_SECONDS_MAX = 12
+
+
+def events(server, name):
+    """None while the database is unavailable."""
+    found = re.search(rf'"{name}"}} (\d+)', server.http("GET", "/metrics").body.decode())
+    return found and int(found[1])
 
 
 class Beacons(StoreTest):
@@ -25,6 +33,17 @@ class Beacons(StoreTest):
         proxy.disconnect()
         second.wait_for_log("meshd: ready")
         time.sleep(BEACON_SECONDS_MAX)
-        metrics = second.http("GET", "/metrics").body.decode()
-        self.assertRegex(metrics, r'"beacon_own"} [1-9]')
-        self.assertRegex(metrics, r'"duplicate_node"} 0')
+        self.assertIsNone(first.process.poll())
+        self.assertGreater(events(second, "beacon_own"), 0)
+        self.assertEqual(events(second, "duplicate_node"), 0)
+
+    def test_beacons_resume_after_an_outage(self):
+        proxy = self.proxy()
+        centre = self.centre(url_of(proxy))
+        centre.start(*DISCOVERY)
+        server = centre.holder()
+        proxy.disconnect()
+        time.sleep(centre.lease + 1)
+        proxy.reconnect()
+        heard = eventually(lambda: events(server, "beacon_own"), "the end of the outage")
+        eventually(lambda: (events(server, "beacon_own") or 0) > heard, "another beacon")

@@ -34,6 +34,8 @@ struct LeaseMonitor {
             } else if !wasAvailable {
                 logger.log(.databaseAvailable, "The database is available again")
                 engine.post(.syncNow)
+                // Beacons may have stopped, and a neighbour would blame multicast for the silence.
+                engine.post(.networkChanged)
             }
             wasAvailable = availability == .available
             // Without links, the sites dial their other seeds and find the standby.
