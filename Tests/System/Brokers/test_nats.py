@@ -19,7 +19,7 @@ from harness.brokers import NatsServer
 from harness.brokers.nats import Client
 from harness.brokers.servers import PASSWORD, USER
 
-from . import faults, suite
+from . import faults, nats_proxy, suite
 
 logging.getLogger("asyncio").setLevel(logging.ERROR)  # It warns about every closed TLS connection of nats-py.
 
@@ -174,6 +174,47 @@ class NatsTests(
         self.addCleanup(client.socket.close)
         self.addCleanup(client.reader.close)
         return client
+
+    def start_source_behind(self, server, edit):
+        proxy = self.enterContext(nats_proxy.Proxy(server.port, edit))
+        source = {"type": "nats", "url": proxy.url, "stream": "S", "subject": "holdfast.>", "key": "in"}
+        bridge = self.bridge(sources={"in": source | {"namespace": self.namespace(self.name, "log")}})
+        bridge.start()
+        return bridge
+
+    def test_stream_that_is_still_being_created_is_not_taken_for_replaced(self):
+        server, responses = self.start_server("plain"), []
+        self.plain_client(server).request("$JS.API.STREAM.CREATE.S", b'{"name": "S", "subjects": ["holdfast.>"]}')
+
+        def hide_first_creation_time(line):
+            """NATS 2.9 responds like this for a moment, which is too short for a test to meet."""
+            if b"stream_info_response" not in line:
+                return line
+            responses.append(line)
+            field = re.search(rb'"created":"[^"]+"', line)[0]
+            unset = b'"created":"0001-01-01T00:00:00Z"'.ljust(len(field))
+            return line.replace(field, unset) if len(responses) == 1 else line
+
+        bridge = self.start_source_behind(server, hide_first_creation_time)
+        eventually(lambda: len(responses) >= 3, "an idle source's look at the stream")
+        self.plain_client(server).request("holdfast.in", b"{}")
+        self.assert_becomes(lambda: bridge.metric("events_total", "in"), 1)
+        self.assertEqual((bridge.metric("failures_total", "in"), self.status("in").get("gap")), (0, None))
+
+    def test_stream_that_another_client_creates_first_is_used(self):
+        server, responses = self.start_server("plain"), []
+        rival = self.plain_client(server)
+
+        def create_first(line):
+            if line.startswith(b"PUB $JS.API.STREAM.CREATE.S "):
+                stream = b'{"name": "S", "subjects": ["holdfast.>"], "max_msgs": 9}'
+                responses.append(rival.request("$JS.API.STREAM.CREATE.S", stream))
+            return line
+
+        bridge = self.start_source_behind(server, create_first)
+        bridge.wait_for("running", "in")
+        self.assertEqual([response["config"]["max_msgs"] for response in responses], [9])
+        self.assertEqual(bridge.metric("failures_total", "in"), 0)
 
     def test_small_entries_do_not_overtake_a_large_one_and_a_kill_repeats_no_consumed_entry(self):
         orders, keys = self.namespace(self.name, "log"), faults.numbered(20)

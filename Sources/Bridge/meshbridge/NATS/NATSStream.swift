@@ -14,6 +14,8 @@ struct NATSStream {
         var fallbackBytesMax: Int64?
     }
 
+    private static let setupPollMs: Int64 = 10
+
     let connection: NATSConnection
     let name: String
 
@@ -23,7 +25,19 @@ struct NATSStream {
         BridgeError("NATS: the account requires a size for the stream \(name); set 'max_bytes'")
     }
 
+    /// Waits while another client is creating the stream. NATS 2.9 lists such a stream without a
+    /// creation time, so it would later seem to have been replaced.
     func state() throws -> StreamState? {
+        let deadline = ContinuousClock.now + .milliseconds(NATSConnection.timeoutMs)
+        while .now < deadline {
+            guard let state = try queryState() else { return nil }
+            if state.created != 0 { return state }
+            nats_Sleep(Self.setupPollMs)
+        }
+        throw BridgeError("NATS: the server has not finished creating the stream \(name)")
+    }
+
+    private func queryState() throws -> StreamState? {
         var info: UnsafeMutablePointer<jsStreamInfo>?
         let status = js_GetStreamInfo(&info, connection.jetStream, name, nil, nil)
         defer { jsStreamInfo_Destroy(info) }
@@ -72,6 +86,9 @@ struct NATSStream {
             var code = jsErrCode(rawValue: 0)
             let status = js_AddStream(nil, connection.jetStream, &config, nil, &code)
             if code == JSStreamMaxBytesRequiredErr { return false }
+            // Another client may have created the stream since `ensure` looked for it.
+            let isConflict = code == JSStreamNameExistErr || code == JSStreamSubjectOverlapErr
+            if isConflict, try state() != nil { return true }
             try connection.check(status)
             return true
         }
