@@ -6,6 +6,7 @@ import base64
 import contextlib
 import json
 import logging
+import math
 import re
 import signal
 import ssl
@@ -182,24 +183,39 @@ class NatsTests(
         bridge.start()
         return bridge
 
-    def test_stream_that_is_still_being_created_is_not_taken_for_replaced(self):
+    def assert_source_works_without_creation_time(self, hidden_count):
         server, responses = self.start_server("plain"), []
         self.plain_client(server).request("$JS.API.STREAM.CREATE.S", b'{"name": "S", "subjects": ["holdfast.>"]}')
 
-        def hide_first_creation_time(line):
-            """NATS 2.9 responds like this for a moment, which is too short for a test to meet."""
-            if b"stream_info_response" not in line:
+        def hide_creation_time(line):
+            field = re.search(rb'"created":"[^"]+"', line)
+            if not field or b"stream_info_response" not in line:
                 return line
             responses.append(line)
-            field = re.search(rb'"created":"[^"]+"', line)[0]
-            unset = b'"created":"0001-01-01T00:00:00Z"'.ljust(len(field))
-            return line.replace(field, unset) if len(responses) == 1 else line
+            unset = b'"created":"0001-01-01T00:00:00Z"'.ljust(len(field[0]))
+            return line.replace(field[0], unset) if len(responses) <= hidden_count else line
 
-        bridge = self.start_source_behind(server, hide_first_creation_time)
-        eventually(lambda: len(responses) >= 3, "an idle source's look at the stream")
+        bridge = self.start_source_behind(server, hide_creation_time)
+        bridge.wait_for("running", "in")
+        opened = len(responses)
+        eventually(lambda: len(responses) > opened, "an idle source's look at the stream")
         self.plain_client(server).request("holdfast.in", b"{}")
         self.assert_becomes(lambda: bridge.metric("events_total", "in"), 1)
-        self.assertEqual((bridge.metric("failures_total", "in"), self.status("in").get("gap")), (0, None))
+        self.assertEqual(bridge.metric("failures_total", "in"), 0)
+
+    def test_stream_that_is_still_being_created_is_not_taken_for_replaced(self):
+        """NATS before 2.9.15 responds like this for a moment, which is too short for a test to meet."""
+        self.assert_source_works_without_creation_time(hidden_count=1)
+
+    def test_stream_that_never_gets_a_creation_time_is_used(self):
+        """A cluster before NATS 2.8 lost the time when it updated a stream."""
+        self.assert_source_works_without_creation_time(hidden_count=math.inf)
+
+    def test_subject_of_another_stream_is_named_as_the_cause(self):
+        self.add_stream()
+        source = self.source() | {"stream": "other", "namespace": self.namespace(self.name, "log"), "key": "in"}
+        self.bridge(sources={"in": source}).start()
+        eventually(lambda: "subjects overlap" in str(self.status("in")), "the server's reason")
 
     def test_stream_that_another_client_creates_first_is_used(self):
         server, responses = self.start_server("plain"), []

@@ -14,6 +14,7 @@ struct NATSStream {
         var fallbackBytesMax: Int64?
     }
 
+    private static let setupTimeout: Duration = .seconds(2)
     private static let setupPollMs: Int64 = 10
 
     let connection: NATSConnection
@@ -25,19 +26,7 @@ struct NATSStream {
         BridgeError("NATS: the account requires a size for the stream \(name); set 'max_bytes'")
     }
 
-    /// Waits while another client is creating the stream. NATS 2.9 lists such a stream without a
-    /// creation time, so it would later seem to have been replaced.
     func state() throws -> StreamState? {
-        let deadline = ContinuousClock.now + .milliseconds(NATSConnection.timeoutMs)
-        while .now < deadline {
-            guard let state = try queryState() else { return nil }
-            if state.created != 0 { return state }
-            nats_Sleep(Self.setupPollMs)
-        }
-        throw BridgeError("NATS: the server has not finished creating the stream \(name)")
-    }
-
-    private func queryState() throws -> StreamState? {
         var info: UnsafeMutablePointer<jsStreamInfo>?
         let status = js_GetStreamInfo(&info, connection.jetStream, name, nil, nil)
         defer { jsStreamInfo_Destroy(info) }
@@ -65,7 +54,18 @@ struct NATSStream {
 
     /// Returns the state, after creating the stream on disk if it is missing.
     func ensure(_ spec: Spec) throws -> StreamState {
-        if let state = try state() { return state }
+        var current = try state() ?? create(spec)
+        // NATS before 2.9.15 lists a new stream just before it sets the creation time, whose change
+        // would look like a replacement. A stream that an old cluster has updated never gets one.
+        let deadline = ContinuousClock.now + Self.setupTimeout
+        while current.created == 0, .now < deadline {
+            nats_Sleep(Self.setupPollMs)
+            current = try requireState()
+        }
+        return current
+    }
+
+    private func create(_ spec: Spec) throws -> StreamState {
         guard
             try create(spec, bytesMax: spec.bytesMax)
                 || create(spec, bytesMax: spec.fallbackBytesMax)
@@ -86,10 +86,13 @@ struct NATSStream {
             var code = jsErrCode(rawValue: 0)
             let status = js_AddStream(nil, connection.jetStream, &config, nil, &code)
             if code == JSStreamMaxBytesRequiredErr { return false }
-            // Another client may have created the stream since `ensure` looked for it.
-            let isConflict = code == JSStreamNameExistErr || code == JSStreamSubjectOverlapErr
-            if isConflict, try state() != nil { return true }
-            try connection.check(status)
+            do {
+                try connection.check(status)
+            } catch {
+                // Another client may have created the stream since `ensure` looked for it.
+                let isConflict = code == JSStreamNameExistErr || code == JSStreamSubjectOverlapErr
+                guard isConflict, try state() != nil else { throw error }
+            }
             return true
         }
     }
