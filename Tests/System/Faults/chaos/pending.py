@@ -7,7 +7,7 @@ import threading
 import time
 from collections import Counter, deque
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from .auditor import Attempt, Auditor
 from .checker import Violation
@@ -34,6 +34,7 @@ class Pending:
         self.violations: list[Violation] = []
         self._auditor = auditor
         self._token = cluster.token
+        self._site = cluster.site
         self._counts = Counter[str]()
         self._lock = threading.Lock()
         self._stopped = threading.Event()
@@ -88,12 +89,14 @@ class Pending:
 
     def _resolve(self, entry: Entry) -> bool:
         """Poll or repeat once, and return whether the entry is finished."""
+        if not entry.ask:
+            host = self._host_for_repeat(entry.attempt)
+            if host is None:
+                with self._lock:
+                    self._counts["lost with a disk"] += 1
+                return True
+            entry.attempt = replace(entry.attempt, host=host)
         first = entry.attempt
-        # A rebuilt server may have lost the idempotency key, and would put the request over its successors.
-        if not entry.ask and first.request.may_be_replaced and first.host.intact_since > first.began:
-            with self._lock:
-                self._counts["lost with a disk"] += 1
-            return True
         attempt = self._auditor.attempt(first.request, first.host, first.level, "poll" if entry.ask else "retry")
         try:
             status, body = self._send(attempt, entry.ask)
@@ -117,6 +120,14 @@ class Pending:
             self._report(attempt, f"{entry.ask}: {entry.last}")
             return True
         return False
+
+    def _host_for_repeat(self, first: Attempt) -> Host | None:
+        """A rebuilt server may have lost the idempotency key, and would revive a value or double an increment."""
+        if first.host.intact_since <= first.began:
+            return first.host
+        if first.request.write.adds:
+            return next((host for host in self._site if host.intact_since <= first.began), None)
+        return None if first.request.may_be_replaced else first.host
 
     def _send(self, attempt: Attempt, ask: str | None) -> tuple[int, bytes]:
         with closing(http.client.HTTPConnection(attempt.host.ip, HTTP_PORT, TIMEOUT_SECONDS)) as connection:
