@@ -20,6 +20,27 @@ package struct Confirmer: Sendable {
         _ receipts: [Receipt], of request: WriteRequest, at level: AckLevel, within wait: Duration,
         reply: @escaping Reply
     ) {
+        let (pending, ownCommits) = describe(receipts, of: request, at: level)
+        guard receipts.contains(where: { $0.evidence != nil }) else {
+            return self.wait(
+                for: pending, ownCommits: ownCommits, at: level, within: wait, reply: reply)
+        }
+        let deadline: Instant = scheduler.now.advanced(by: wait)
+        // A revocation can remove a successor, so the request's own records are preferred.
+        scheduler.runStoreWork(mayBlock: true) {
+            let shown: PendingRequest =
+                holds(pending)
+                ? pending
+                : describe(receipts.map(\.relyingOnEvidence), of: request, at: level).pending
+            let rest: Duration = max(deadline.since(scheduler.now), .zero)
+            self.wait(for: shown, ownCommits: ownCommits, at: level, within: rest, reply: reply)
+        }
+    }
+
+    /// Returns a request's versions, and the commits whose acknowledgement is enough for a scope.
+    private func describe(_ receipts: [Receipt], of request: WriteRequest, at level: AckLevel) -> (
+        pending: PendingRequest, ownCommits: [Scope: Dot]
+    ) {
         var parts: [PendingRequest.Part] = []
         var ownCommits: [Scope: Dot] = [:]
         var rest: ArraySlice<Receipt> = receipts[...]
@@ -43,8 +64,7 @@ package struct Confirmer: Sendable {
                 PendingRequest.Part(
                     scope: part.scope, dots: dots, reliedOn: reliedOn, isShortened: isShortened))
         }
-        let pending = PendingRequest(parts: parts, time: scheduler.now)
-        self.wait(for: pending, ownCommits: ownCommits, at: level, within: wait, reply: reply)
+        return (PendingRequest(parts: parts, time: scheduler.now), ownCommits)
     }
 
     /// Returns the versions that some writes made or kept, with each author's last one in front.
@@ -94,11 +114,13 @@ package struct Confirmer: Sendable {
         // A barrier covers only what this server has, and corruption may have taken the request.
         if !isMet || (isFresh && store.repairs.isIdle) { return reply(result) }
         scheduler.runStoreWork(mayBlock: true) {
-            let isKnown: Bool? = store.attempt("look up a request's records") {
-                try store.pending.holds(pending)
-            }
             let lost = Confirmation(holders: [holders[0]], isMet: false, pending: pending)
-            reply(isKnown == true ? result : lost)
+            reply(holds(pending) ? result : lost)
         }
+    }
+
+    /// This blocks on the disk.
+    private func holds(_ pending: PendingRequest) -> Bool {
+        store.attempt("look up a request's records") { try store.pending.holds(pending) } == true
     }
 }

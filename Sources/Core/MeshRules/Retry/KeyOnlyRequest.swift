@@ -76,6 +76,16 @@ enum KeyOnlyRequest {
         }
     }
 
+    /// The receipts of a replay of the attempt in `entry`. Its records may no longer be live, so
+    /// the first receipt names them, and a confirmation then checks that they are not lost.
+    static func receipts(for part: RequestPart, of entry: IdempotencyEntry, in work: Workspace)
+        -> [Receipt]
+    {
+        var receipts: [Receipt] = receipts(for: part, in: work)
+        if !receipts.isEmpty { receipts[0].appliedVersions = entry.receipts.compactMap(\.dot) }
+        return receipts
+    }
+
     private static func entries(
         of id: [UInt8], unlike shape: RequestShape, in work: Workspace
     ) -> [IdempotencyEntry] {

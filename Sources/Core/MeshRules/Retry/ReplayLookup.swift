@@ -25,7 +25,7 @@ struct ReplayLookup {
         guard let identity = part.identity, let entry = work.idempotencyEntry(part.entryKeys.own)
         else { return nil }
         if identity.isKeyOnly {
-            let receipts: [Receipt] = KeyOnlyRequest.receipts(for: part, in: work)
+            let receipts: [Receipt] = KeyOnlyRequest.receipts(for: part, of: entry, in: work)
             let live: Set<Dot> = Set(receipts.flatMap(\.live))
             let isIntact: Bool = entry.receipts.compactMap(\.dot).allSatisfy {
                 live.contains($0) || !missingRecords.includes($0, in: part.scope)
@@ -144,7 +144,7 @@ struct ReplayLookup {
             let entry = work.idempotencyEntry(part.entryKeys.neighbours),
             !isRevoked(entry, of: part.scope, in: work)
         else { return nil }
-        if identity.isKeyOnly { return KeyOnlyRequest.receipts(for: part, in: work) }
+        if identity.isKeyOnly { return KeyOnlyRequest.receipts(for: part, of: entry, in: work) }
         guard entry.receipts.count == part.requestWriteCount,
             NeighbourRequest.matches(entry, part, fingerprint: identity.fingerprint)
         else { return nil }

@@ -109,7 +109,7 @@ enum IncrementEntries {
 
     /// Builds the idempotency entry which says that the cell at `dot` includes an increment.
     ///
-    /// - Parameter ordinal: How many increments this node's generation had after the request, if
+    /// - Parameter ordinal: How many increments that cell's generation had after the request, if
     ///   known. It is stored as the receipt's `value`, for `isCounted`.
     static func entry(
         _ increment: Increment, at dot: Dot, ordinal: UInt64? = nil,
@@ -132,6 +132,11 @@ enum IncrementEntries {
             return false
         }
         return count(of: author, among: versions) >= UInt64(clamping: receipt.value ?? 1)
+    }
+
+    /// Whether `isCounted` can tell from an entry that a cell includes the one at `dot`.
+    static func hasOrdinal(_ entry: IdempotencyEntry, at dot: Dot) -> Bool {
+        entry.receipts.first.map { $0.dot == dot && $0.value != nil } ?? false
     }
 
     /// How many increments of a writer generation the cells count.

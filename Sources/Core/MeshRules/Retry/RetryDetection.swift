@@ -18,6 +18,15 @@ struct RetryDetection {
     /// For each counter, the latest examined cells of the commit's author.
     typealias LastCells = [RecordKey: [RecordVersion]]
 
+    /// An increment that the cell at `dot` is the first to list.
+    struct NewIncrement {
+        let key: RecordKey
+        let increment: Increment
+        let dot: Dot
+        /// How many increments that cell's generation has made, if this is a recent one of them.
+        let ordinal: UInt64?
+    }
+
     let admitted: AdmittedCommit
     let work: Workspace
     /// The log position (author and sequence number) after this node's last signed record.
@@ -89,12 +98,12 @@ struct RetryDetection {
     /// Compares each cell with its previous version, and adds possible duplicates to `repair`.
     ///
     /// - Parameter previous: Cells that were examined but are not stored. Others are looked up.
-    /// - Returns: The new increments with their cells' dots, and how many are too old to check.
+    /// - Returns: The new increments, and how many are too old to check.
     func findIncrements(
         after previous: inout LastCells, for repair: inout RetryRepair
-    ) -> (new: [(key: RecordKey, increment: Increment, dot: Dot)], unverified: Int) {
+    ) -> (new: [NewIncrement], unverified: Int) {
         let commitNode = header.author.node
-        var new: [(key: RecordKey, increment: Increment, dot: Dot)] = []
+        var new: [NewIncrement] = []
         var unverified = 0
         for (index, sequence) in admitted.commit.sequences.enumerated() {
             let version = RecordVersion(
@@ -112,7 +121,12 @@ struct RetryDetection {
             let added = RetryRepair.RemoteIncrement.all(of: cell, by: commitNode) {
                 !listedBefore.contains($0)
             }
-            new += added.map { (counter.key, $0.increment, version.dot) }
+            let current = cell.entries.last { $0.generation == header.author.generation }
+            new += added.map {
+                NewIncrement(
+                    key: counter.key, increment: $0.increment, dot: version.dot,
+                    ordinal: current?.recent.contains($0.increment) == true ? current?.count : nil)
+            }
             previous[counter.key] =
                 previousVersions.filter { $0.cell.map { !cell.includes($0) } ?? false } + [version]
             // A duplicate is possible only if this node has written the counter too.

@@ -72,10 +72,10 @@ struct RetryInspector {
         }
         work.counts.retriesUnverified += increments.unverified
         // Remember the new increments, as a retry may come after they have dropped out of the cell.
-        for (key, increment, dot) in increments.new {
+        for new in increments.new {
             work.storeIdempotencyEntry(
-                IncrementEntries.neighbourKey(increment.id, of: key, in: scope),
-                IncrementEntries.entry(increment, at: dot))
+                IncrementEntries.neighbourKey(new.increment.id, of: new.key, in: scope),
+                IncrementEntries.entry(new.increment, at: new.dot, ordinal: new.ordinal))
         }
     }
 }

@@ -14,6 +14,11 @@ package struct Receipt: Sendable {
     package let isNew: Bool
     /// Whether an earlier attempt of the request made the write. This is not stored.
     package private(set) var isReplayed: Bool = false
+    /// For a replay, the live version that is the write's only record, or supersedes all of them.
+    /// This is not stored.
+    package internal(set) var evidence: Dot?
+    /// For a key-only replay, what the applied attempt wrote to the scope. This is not stored.
+    var appliedVersions: [Dot] = []
     /// Whether the write has just made its records, and its result rests on no earlier ones. An
     /// object with unchanged fields does rest on them. This is not stored.
     package var isSelfContained: Bool { dot != nil && !isReplayed && !keepsVersions }
@@ -44,12 +49,18 @@ package struct Receipt: Sendable {
     /// The versions on which the write's result rests, as far as this receipt lists them.
     package var versionsOfResult: [Dot] {
         (dot.map { [$0] } ?? []) + (dot == nil || (keepsVersions && !isReplayed) ? live : [])
+            + appliedVersions
     }
 
     var replayed: Receipt {
         var receipt: Receipt = self
         receipt.isReplayed = true
         return receipt
+    }
+
+    /// A receipt that relies on `evidence` in place of the write's own records.
+    package var relyingOnEvidence: Receipt {
+        evidence.map { Receipt(dot: nil, live: [$0], isNew: false).replayed } ?? self
     }
 
     package var listsAllVersions: Bool { tag == nil || tag == EntityTag.of(live) }

@@ -105,7 +105,9 @@ struct RequestWriter {
         var receipts: [Receipt] = []
         for (part, plan) in zip(parts, plans) {
             switch plan {
-            case .replay(let storedReceipts): receipts += storedReceipts.map(\.replayed)
+            case .replay(let storedReceipts):
+                receipts += ReplayEvidence.add(
+                    to: storedReceipts.map(\.replayed), of: part, in: work)
             case .write where part.isDryRun: break
             case .write(let policy, let plan):
                 let new: [Receipt] = apply(
@@ -222,7 +224,7 @@ struct RequestWriter {
         store(receipts, of: part, plan: plan, attempts: attempts, in: &work)
         work.counts.written += receipts.count
         if !plan.hasWriters { for index in receipts.indices { receipts[index].lacksWriter = true } }
-        return receipts
+        return ReplayEvidence.add(to: receipts, of: part, in: work)
     }
 
     /// Appends the records of one write: none, one, or one for each field that changes.

@@ -275,6 +275,62 @@ class Acknowledgements(SiteTestCase):
         self.assert_reached(self.high, kept)
         self.assertIn(self.high.http("GET", lost).status, (404, 503))
 
+    def test_a_retry_is_confirmed_by_the_successors_of_its_lost_records(self):
+        def send(method, key, body, name, wait="8s"):
+            return self.high.http(method, f"{RECORDS}{key}?ack=site:2&wait={wait}", body, {"Idempotency-Key": name})
+
+        # Each key's successor is written before the rebuild, or after it and so in a later log.
+        writes = [("PUT", f"status/{key}", 1) for key in ("before", "after")]
+        writes += [("POST", f"stock/{key}/increment", {"by": -1}) for key in ("before", "after")]
+        for name in ("first", "second"):
+            for write in writes:
+                self.assertTrue(send(*write, f"{name} {write[1]}").json()["reached"])
+        self.stop(self.centre, self.low)
+        # A write that no peer has leaves a hole for good, so the frontiers of its scope show nothing.
+        for write in [("PUT", "status/lost", 1), ("POST", "stock/lost/increment", {"by": -1})]:
+            self.assertEqual(send(*write, write[1], "0ms").status, 202)
+        self.stop(self.high)
+        lose(self.high, "DELETE FROM record WHERE key = 'lost' OR gone IS NOT NULL")
+        self.start(self.low, self.high)
+        self.converge(*self.site)
+        for write in writes[1::2]:
+            self.assertTrue(send(*write, f"third {write[1]}").json()["reached"])
+        for write in writes:
+            with self.subTest(write[1]):
+                waiting = send(*write, f"first {write[1]}", "0ms")
+                self.assertEqual((waiting.status, waiting.headers["Mesh-Replayed"]), (202, "true"))
+                self.assert_reached(self.high, waiting.json()["ask"])
+                self.assertTrue(send(*write, f"first {write[1]}").json()["reached"])
+        self.assertEqual(self.low.http("GET", RECORDS + "stock/after").json(), {"value": -3})
+
+    def test_a_retry_is_not_confirmed_if_the_successor_of_a_record_is_lost(self):
+        key_only = {"Mesh-Idempotency": "key"}
+        requests = {
+            "batch": (["kept-1", "replaced-1"], {}),
+            "key-only batch": (["kept-2", "replaced-2"], key_only),
+            "key-only write": (["replaced-3"], key_only),
+        }
+
+        def send(name, wait):
+            keys, headers = requests[name]
+            body = {"writes": [{"namespace": "status", "op": "put", "key": key, "value": 1} for key in keys]}
+            path = f"/v1/batch?ack=central&wait={wait}"
+            return self.high.http("POST", path, body, {"Idempotency-Key": name} | headers)
+
+        self.stop(self.centre, self.low)
+        for name, (keys, _) in requests.items():
+            self.assertEqual(send(name, "0ms").status, 202)
+            self.put(self.high, keys[-1])
+        self.stop(self.high)
+        lose(self.high, "DELETE FROM record WHERE key LIKE 'replaced%' AND gone IS NULL")
+        # A neighbour would receive the replaced records, and return them.
+        self.start(self.centre, self.high)
+        self.converge(self.centre, self.high)
+        for name, (keys, _) in requests.items():
+            with self.subTest(name):
+                self.assertEqual(self.centre.http("GET", f"{RECORDS}status/{keys[-1]}?site=s1").status, 404)
+                self.assertEqual(send(name, "8s").status, 202)
+
     def test_a_file_that_lost_a_chunk_is_not_confirmed(self):
         self.stop(self.centre, self.low)
         upload = self.high.http("PUT", "/v1/files/status/photo?ack=site:2&wait=0ms", os.urandom(300_000))
