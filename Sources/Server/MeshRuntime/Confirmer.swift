@@ -59,7 +59,7 @@ package struct Confirmer: Sendable {
                 $0.node == store.identity.certificate.node
             }
             let reliedOn: Set<Author> = Set(own).subtracting(share.compactMap(\.dot?.author))
-            let isShortened: Bool = share.contains { $0.dot == nil && !$0.listsAllVersions }
+            let isShortened: Bool = share.contains(where: \.omitsVersions)
             parts.append(
                 PendingRequest.Part(
                     scope: part.scope, dots: dots, reliedOn: reliedOn, isShortened: isShortened))

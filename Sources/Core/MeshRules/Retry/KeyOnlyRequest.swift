@@ -61,8 +61,12 @@ enum KeyOnlyRequest {
 
     /// The receipts of a replay. Stored receipts are in the order of another attempt's writes, so
     /// these describe each key as it is now, with the request's record if that is still live.
-    static func receipts(for part: RequestPart, in work: Workspace) -> [Receipt] {
-        part.writes.map { (write: Write) -> Receipt in
+    ///
+    /// - Parameter entry: That attempt's entry in this scope, whose records a confirmation checks.
+    static func receipts(for part: RequestPart, of entry: IdempotencyEntry?, in work: Workspace)
+        -> [Receipt]
+    {
+        var receipts: [Receipt] = part.writes.map { (write: Write) -> Receipt in
             let live: [RecordVersion] = work.liveVersions(write.key, in: part.scope)
             let written: RecordVersion? = live.filter {
                 RequestInfo($0.record.extensions)?.id == part.identity?.id
@@ -74,15 +78,7 @@ enum KeyOnlyRequest {
                 value: write.isIncrement ? live.counterValue : nil,
                 number: SerialNumber(extensions))
         }
-    }
-
-    /// The receipts of a replay of the attempt in `entry`. Its records may no longer be live, so
-    /// the first receipt names them, and a confirmation then checks that they are not lost.
-    static func receipts(for part: RequestPart, of entry: IdempotencyEntry, in work: Workspace)
-        -> [Receipt]
-    {
-        var receipts: [Receipt] = receipts(for: part, in: work)
-        if !receipts.isEmpty { receipts[0].appliedVersions = entry.receipts.compactMap(\.dot) }
+        if let entry, !receipts.isEmpty { receipts[0].applied = entry.receipts }
         return receipts
     }
 

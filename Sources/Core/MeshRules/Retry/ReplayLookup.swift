@@ -42,6 +42,14 @@ struct ReplayLookup {
         return isLost ? nil : entry.receipts
     }
 
+    /// The receipts for a key-only request of which an attempt with other keys was applied.
+    func receiptsOfOtherShape(for part: RequestPart, in work: Workspace) -> [Receipt] {
+        let entry: IdempotencyEntry? = [part.entryKeys.own, part.entryKeys.neighbours]
+            .compactMap { work.idempotencyEntry($0) }
+            .first { !isRevoked($0, of: part.scope, in: work) }
+        return KeyOnlyRequest.receipts(for: part, of: entry, in: work)
+    }
+
     /// For each part of a request, its receipts if a neighbour's records show that it was applied.
     func neighbourReceipts(for parts: [RequestPart], in work: Workspace) -> [[Receipt]?] {
         let entryReceipts: [[Receipt]?] = parts.map { neighbourEntryReceipts(for: $0, in: work) }

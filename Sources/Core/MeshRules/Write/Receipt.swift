@@ -17,8 +17,8 @@ package struct Receipt: Sendable {
     /// For a replay, the live version that is the write's only record, or supersedes all of them.
     /// This is not stored.
     package internal(set) var evidence: Dot?
-    /// For a key-only replay, what the applied attempt wrote to the scope. This is not stored.
-    var appliedVersions: [Dot] = []
+    /// For a key-only replay, the receipts of the attempt that was applied. This is not stored.
+    var applied: [Receipt] = []
     /// Whether the write has just made its records, and its result rests on no earlier ones. An
     /// object with unchanged fields does rest on them. This is not stored.
     package var isSelfContained: Bool { dot != nil && !isReplayed && !keepsVersions }
@@ -49,7 +49,17 @@ package struct Receipt: Sendable {
     /// The versions on which the write's result rests, as far as this receipt lists them.
     package var versionsOfResult: [Dot] {
         (dot.map { [$0] } ?? []) + (dot == nil || (keepsVersions && !isReplayed) ? live : [])
-            + appliedVersions
+            + applied.flatMap(\.versionsInOwnLog)
+    }
+
+    /// Whether the result rests on more than `versionsOfResult`.
+    package var omitsVersions: Bool {
+        (dot == nil && !listsAllVersions) || !applied.allSatisfy(\.listsAllVersions)
+    }
+
+    /// A write of fields has several records, of which `dot` is the last.
+    private var versionsInOwnLog: [Dot] {
+        dot.map { last in [last] + live.filter { $0.author == last.author } } ?? []
     }
 
     var replayed: Receipt {

@@ -82,7 +82,7 @@ struct RequestWriter {
         if first.fencingToken?.isSuperseded(in: work) == true { throw .lockLost }
         if KeyOnlyRequest.wasAppliedWithOtherKeys(parts, missing: replays.missingRecords, in: work)
         {
-            return parts.flatMap { KeyOnlyRequest.receipts(for: $0, in: work) }.map(\.replayed)
+            return parts.flatMap { replays.receiptsOfOtherShape(for: $0, in: work) }.map(\.replayed)
         }
         // To make a refusal final, this server may have promised never to apply the request.
         try replays.checkFence(of: parts, in: work)

@@ -303,33 +303,55 @@ class Acknowledgements(SiteTestCase):
                 self.assertTrue(send(*write, f"first {write[1]}").json()["reached"])
         self.assertEqual(self.low.http("GET", RECORDS + "stock/after").json(), {"value": -3})
 
+    def batch(self, server, name, keys, query, namespace="status", mode="key"):
+        writes = [{"namespace": namespace, "op": "put", "key": key, "value": {"a": 1, "b": 1}} for key in keys]
+        headers = {"Idempotency-Key": name} | ({"Mesh-Idempotency": mode} if mode else {})
+        return server.http("POST", f"/v1/batch?{query}", {"writes": writes}, headers)
+
+    def test_a_key_only_retry_of_an_overwritten_write_is_confirmed_at_each_server(self):
+        self.batch(self.high, "sale", ["door"], "ack=site:2&wait=8s")
+        self.put(self.high, "door", "ack=site:2&wait=8s")
+        for server in self.site:
+            for keys in (["door"], ["door", "light"]):
+                response = self.batch(server, "sale", keys, "ack=central&wait=8s")
+                self.assertEqual((response.status, response.headers["Mesh-Replayed"]), (200, "true"))
+
     def test_a_retry_is_not_confirmed_if_the_successor_of_a_record_is_lost(self):
-        key_only = {"Mesh-Idempotency": "key"}
+        self.mesh.namespace(self.centre, "cards", "fields", audience="site", writers="site")
+        self.converge(self.centre, *self.site)
         requests = {
-            "batch": (["kept-1", "replaced-1"], {}),
-            "key-only batch": (["kept-2", "replaced-2"], key_only),
-            "key-only write": (["replaced-3"], key_only),
+            "intact": {"keys": ["kept-0"]},
+            "batch": {"keys": ["kept-1", "lost-1"], "mode": None},
+            "key-only batch": {"keys": ["kept-2", "lost-2"]},
+            "key-only write": {"keys": ["lost-3"]},
+            "other keys": {"keys": ["lost-4"]},
+            "fields": {"keys": ["object"], "namespace": "cards"},
         }
-
-        def send(name, wait):
-            keys, headers = requests[name]
-            body = {"writes": [{"namespace": "status", "op": "put", "key": key, "value": 1} for key in keys]}
-            path = f"/v1/batch?ack=central&wait={wait}"
-            return self.high.http("POST", path, body, {"Idempotency-Key": name} | headers)
-
         self.stop(self.centre, self.low)
-        for name, (keys, _) in requests.items():
-            self.assertEqual(send(name, "0ms").status, 202)
-            self.put(self.high, keys[-1])
+        self.high.http("PUT", RECORDS + "cards/object", {"a": 0, "b": 0})
+        for name, request in requests.items():
+            self.assertEqual(self.batch(self.high, name, query="ack=central&wait=0ms", **request).status, 202)
+        for number in range(1, 5):
+            self.put(self.high, f"lost-{number}")
+        # The object has the records 1 to 5 so far, so the sixth is the successor of the request's first field.
+        for value in ({"a": 2, "b": 1}, {"a": 2, "b": 2}):
+            self.high.http("PUT", RECORDS + "cards/object", value)
         self.stop(self.high)
-        lose(self.high, "DELETE FROM record WHERE key LIKE 'replaced%' AND gone IS NULL")
+        lose(
+            self.high,
+            "DELETE FROM record WHERE key LIKE 'lost-%' AND gone IS NULL",
+            "DELETE FROM record WHERE key = 'object' AND sequence = 6",
+        )
         # A neighbour would receive the replaced records, and return them.
         self.start(self.centre, self.high)
         self.converge(self.centre, self.high)
-        for name, (keys, _) in requests.items():
+        self.assertEqual(self.centre.http("GET", RECORDS + "status/lost-3?site=s1").status, 404)
+        requests["other keys"]["keys"].append("extra")
+        for name, request in requests.items():
             with self.subTest(name):
-                self.assertEqual(self.centre.http("GET", f"{RECORDS}status/{keys[-1]}?site=s1").status, 404)
-                self.assertEqual(send(name, "8s").status, 202)
+                response = self.batch(self.high, name, query="ack=central&wait=8s", **request)
+                self.assertEqual(response.headers["Mesh-Replayed"], "true")
+                self.assertEqual(response.status, 200 if name == "intact" else 202)
 
     def test_a_file_that_lost_a_chunk_is_not_confirmed(self):
         self.stop(self.centre, self.low)
