@@ -62,7 +62,7 @@ enum KeyOnlyRequest {
     /// The receipts of a replay. Stored receipts are in the order of another attempt's writes, so
     /// these describe each key as it is now, with the request's record if that is still live.
     ///
-    /// - Parameter entry: That attempt's entry in this scope, whose records a confirmation checks.
+    /// - Parameter entry: The applied attempt's entry in this scope, if there is one.
     static func receipts(for part: RequestPart, of entry: IdempotencyEntry?, in work: Workspace)
         -> [Receipt]
     {
@@ -78,7 +78,10 @@ enum KeyOnlyRequest {
                 value: write.isIncrement ? live.counterValue : nil,
                 number: SerialNumber(extensions))
         }
-        if let entry, !receipts.isEmpty { receipts[0].applied = entry.receipts }
+        // A confirmation must also check the records of a write that has no live one.
+        if let entry, receipts.contains(where: { $0.dot == nil }) {
+            receipts[0].applied = entry.receipts
+        }
         return receipts
     }
 

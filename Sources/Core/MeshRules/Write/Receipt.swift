@@ -17,7 +17,8 @@ package struct Receipt: Sendable {
     /// For a replay, the live version that is the write's only record, or supersedes all of them.
     /// This is not stored.
     package internal(set) var evidence: Dot?
-    /// For a key-only replay, the receipts of the attempt that was applied. This is not stored.
+    /// For a key-only replay's first write to a scope, the receipts of the attempt that was applied
+    /// there. This is not stored.
     var applied: [Receipt] = []
     /// Whether the write has just made its records, and its result rests on no earlier ones. An
     /// object with unchanged fields does rest on them. This is not stored.
@@ -49,17 +50,19 @@ package struct Receipt: Sendable {
     /// The versions on which the write's result rests, as far as this receipt lists them.
     package var versionsOfResult: [Dot] {
         (dot.map { [$0] } ?? []) + (dot == nil || (keepsVersions && !isReplayed) ? live : [])
-            + applied.flatMap(\.versionsInOwnLog)
+            + applied.flatMap(\.versionsLeft)
     }
 
     /// Whether the result rests on more than `versionsOfResult`.
     package var omitsVersions: Bool {
-        (dot == nil && !listsAllVersions) || !applied.allSatisfy(\.listsAllVersions)
+        // An increment, whose receipt has a value, rests only on the cell at its dot.
+        (dot == nil && !listsAllVersions)
+            || applied.contains { $0.value == nil && !$0.listsAllVersions }
     }
 
-    /// A write of fields has several records, of which `dot` is the last.
-    private var versionsInOwnLog: [Dot] {
-        dot.map { last in [last] + live.filter { $0.author == last.author } } ?? []
+    /// The versions that the write left live in its log; if it made no record, those that it found.
+    private var versionsLeft: [Dot] {
+        dot.map { last in [last] + live.filter { $0.author == last.author } } ?? live
     }
 
     var replayed: Receipt {

@@ -303,14 +303,14 @@ class Acknowledgements(SiteTestCase):
                 self.assertTrue(send(*write, f"first {write[1]}").json()["reached"])
         self.assertEqual(self.low.http("GET", RECORDS + "stock/after").json(), {"value": -3})
 
-    def batch(self, server, name, keys, query, namespace="status", mode="key"):
-        writes = [{"namespace": namespace, "op": "put", "key": key, "value": {"a": 1, "b": 1}} for key in keys]
+    def batch(self, server, name, keys, query, namespace="status", mode="key", fields="ab"):
+        writes = [{"namespace": namespace, "op": "put", "key": key, "value": dict.fromkeys(fields, 1)} for key in keys]
         headers = {"Idempotency-Key": name} | ({"Mesh-Idempotency": mode} if mode else {})
         return server.http("POST", f"/v1/batch?{query}", {"writes": writes}, headers)
 
     def test_a_key_only_retry_of_an_overwritten_write_is_confirmed_at_each_server(self):
-        self.batch(self.high, "sale", ["door"], "ack=site:2&wait=8s")
-        self.put(self.high, "door", "ack=site:2&wait=8s")
+        self.assertTrue(self.batch(self.high, "sale", ["door"], "ack=site:2&wait=8s").json()["reached"])
+        self.assertTrue(self.put(self.high, "door", "ack=site:2&wait=8s").json()["reached"])
         for server in self.site:
             for keys in (["door"], ["door", "light"]):
                 response = self.batch(server, "sale", keys, "ack=central&wait=8s")
@@ -326,6 +326,8 @@ class Acknowledgements(SiteTestCase):
             "key-only write": {"keys": ["lost-3"]},
             "other keys": {"keys": ["lost-4"]},
             "fields": {"keys": ["object"], "namespace": "cards"},
+            "intact fields": {"keys": ["wide"], "namespace": "cards", "fields": "abcdef"},
+            "intact with other keys": {"keys": ["kept-3"]},
         }
         self.stop(self.centre, self.low)
         self.high.http("PUT", RECORDS + "cards/object", {"a": 0, "b": 0})
@@ -333,25 +335,27 @@ class Acknowledgements(SiteTestCase):
             self.assertEqual(self.batch(self.high, name, query="ack=central&wait=0ms", **request).status, 202)
         for number in range(1, 5):
             self.put(self.high, f"lost-{number}")
-        # The object has the records 1 to 5 so far, so the sixth is the successor of the request's first field.
         for value in ({"a": 2, "b": 1}, {"a": 2, "b": 2}):
             self.high.http("PUT", RECORDS + "cards/object", value)
         self.stop(self.high)
         lose(
             self.high,
             "DELETE FROM record WHERE key LIKE 'lost-%' AND gone IS NULL",
-            "DELETE FROM record WHERE key = 'object' AND sequence = 6",
+            "DELETE FROM record WHERE key = 'object' AND sequence = (SELECT max(sequence) - 1 FROM record "
+            "WHERE key = 'object')",
         )
         # A neighbour would receive the replaced records, and return them.
         self.start(self.centre, self.high)
         self.converge(self.centre, self.high)
         self.assertEqual(self.centre.http("GET", RECORDS + "status/lost-3?site=s1").status, 404)
-        requests["other keys"]["keys"].append("extra")
+        self.assertEqual(self.centre.http("GET", RECORDS + "cards/object?site=s1").json(), {"b": 2})
+        for name in ("other keys", "intact with other keys"):
+            requests[name]["keys"].append("extra")
         for name, request in requests.items():
             with self.subTest(name):
                 response = self.batch(self.high, name, query="ack=central&wait=8s", **request)
                 self.assertEqual(response.headers["Mesh-Replayed"], "true")
-                self.assertEqual(response.status, 200 if name == "intact" else 202)
+                self.assertEqual(response.status, 200 if name.startswith("intact") else 202)
 
     def test_a_file_that_lost_a_chunk_is_not_confirmed(self):
         self.stop(self.centre, self.low)
