@@ -18,7 +18,7 @@ package struct Receipt: Sendable {
     /// This is not stored.
     package internal(set) var evidence: Dot?
     /// For a key-only replay's first write to a scope, the receipts of the attempt that was applied
-    /// there. This is not stored.
+    /// there, if a confirmation needs them. This is not stored.
     var applied: [Receipt] = []
     /// Whether the write has just made its records, and its result rests on no earlier ones. An
     /// object with unchanged fields does rest on them. This is not stored.
