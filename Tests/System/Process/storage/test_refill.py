@@ -357,6 +357,36 @@ class Acknowledgements(SiteTestCase):
                 self.assertEqual(response.headers["Mesh-Replayed"], "true")
                 self.assertEqual(response.status, 200 if name.startswith("intact") else 202)
 
+    def test_a_neighbour_does_not_confirm_a_key_only_retry_of_an_object_that_it_has_in_part(self):
+        def send(server, key, level):
+            return self.batch(server, key, [key], f"ack={level}&wait=8s", namespace="cards")
+
+        self.mesh.namespace(self.centre, "cards", "fields", audience="site", writers="site")
+        self.converge(self.centre, *self.site)
+        self.stop(self.centre)
+        for key in ("intact", "partial"):
+            self.assertTrue(send(self.high, key, "site:2").json()["reached"])
+        self.stop(*self.site)
+        lose(self.low, "DELETE FROM record WHERE rowid = (SELECT max(rowid) FROM record WHERE key = 'partial')")
+        self.start(self.centre, self.low)
+        self.assertEqual(send(self.low, "intact", "central").status, 200)
+        self.assertEqual(send(self.low, "partial", "central").status, 202)
+
+    def test_a_key_only_retry_is_not_confirmed_if_the_tombstone_that_it_found_is_lost(self):
+        def delete(wait):
+            headers = {"Idempotency-Key": "delete", "Mesh-Idempotency": "key"}
+            return self.high.http("DELETE", f"{RECORDS}status/door?ack=site:2&wait={wait}", headers=headers)
+
+        self.stop(self.centre, self.low)
+        self.put(self.high, "door")
+        self.high.http("DELETE", RECORDS + "status/door")
+        self.assertEqual(delete("0ms").status, 202)
+        self.stop(self.high)
+        lose(self.high, "DELETE FROM record WHERE key = 'door'")
+        self.start(*self.site)
+        self.converge(*self.site)
+        self.assertEqual(delete("8s").status, 202)
+
     def test_a_file_that_lost_a_chunk_is_not_confirmed(self):
         self.stop(self.centre, self.low)
         upload = self.high.http("PUT", "/v1/files/status/photo?ack=site:2&wait=0ms", os.urandom(300_000))
