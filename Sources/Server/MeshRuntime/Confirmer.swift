@@ -52,14 +52,18 @@ package struct Confirmer: Sendable {
                 parts.append(PendingRequest.Part(scope: part.scope, dots: [dot]))
                 continue
             }
-            let dots: [Dot] = Self.dots(of: share)
+            let listed: [Receipt] = itemisedReceipts(of: share)
+            let dots: [Dot] = Self.dots(of: share, and: listed)
             // Deleting an unknown key leaves nothing to store, but the addressee may have that key.
             if dots.isEmpty, level != .delivered, !share.contains(where: \.isReplayed) { continue }
             let own: [Author] = dots.map(\.author).filter {
                 $0.node == store.identity.certificate.node
             }
             let reliedOn: Set<Author> = Set(own).subtracting(share.compactMap(\.dot?.author))
-            let isShortened: Bool = share.contains(where: \.omitsVersions)
+            // An increment, whose receipt has a value, rests only on the cell at its dot.
+            let isShortened: Bool =
+                share.contains { $0.dot == nil && !$0.listsAllVersions }
+                || listed.contains { $0.value == nil && !$0.listsAllVersions }
             parts.append(
                 PendingRequest.Part(
                     scope: part.scope, dots: dots, reliedOn: reliedOn, isShortened: isShortened))
@@ -67,9 +71,20 @@ package struct Confirmer: Sendable {
         return (PendingRequest(parts: parts, time: scheduler.now), ownCommits)
     }
 
+    /// Returns the receipts of an earlier attempt whose records must be named one by one.
+    ///
+    /// A record stands for its whole commit only in this server's logs, and a key-only replay names
+    /// no record for a write that is not live.
+    private func itemisedReceipts(of receipts: ArraySlice<Receipt>) -> [Receipt] {
+        let own: NodeID = store.identity.certificate.node
+        if receipts.allSatisfy({ $0.dot?.author.node == own }) { return [] }
+        return receipts.filter { ($0.dot?.author.node ?? own) != own } + receipts.flatMap(\.applied)
+    }
+
     /// Returns the versions that some writes made or kept, with each author's last one in front.
-    private static func dots(of receipts: ArraySlice<Receipt>) -> [Dot] {
-        let all: Set<Dot> = Set(receipts.flatMap(\.versionsOfResult))
+    private static func dots(of receipts: ArraySlice<Receipt>, and listed: [Receipt]) -> [Dot] {
+        let all: Set<Dot> = Set(
+            receipts.flatMap(\.versionsOfResult) + listed.flatMap(\.versionsLeft))
         let last = Dictionary(all.map { ($0.author, $0) }, uniquingKeysWith: max)
         return last.values.sorted() + all.subtracting(last.values).sorted()
     }

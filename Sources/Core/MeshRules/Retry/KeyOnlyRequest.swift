@@ -78,12 +78,7 @@ enum KeyOnlyRequest {
                 value: write.isIncrement ? live.counterValue : nil,
                 number: SerialNumber(extensions))
         }
-        // A confirmation checks a whole commit only if it is this server's, and has a live record
-        // of each write. Otherwise it needs the list of the attempt's records.
-        let own: Author? = work.idempotencyEntry(part.entryKeys.own)?.receipts.first?.dot?.author
-        if let entry, receipts.contains(where: { $0.dot == nil || $0.dot?.author != own }) {
-            receipts[0].applied = entry.receipts
-        }
+        if let entry, !receipts.isEmpty { receipts[0].applied = entry.receipts }
         return receipts
     }
 

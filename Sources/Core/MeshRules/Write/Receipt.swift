@@ -18,8 +18,8 @@ package struct Receipt: Sendable {
     /// This is not stored.
     package internal(set) var evidence: Dot?
     /// For a key-only replay's first write to a scope, the receipts of the attempt that was applied
-    /// there, if a confirmation needs them. This is not stored.
-    var applied: [Receipt] = []
+    /// there. This is not stored.
+    package internal(set) var applied: [Receipt] = []
     /// Whether the write has just made its records, and its result rests on no earlier ones. An
     /// object with unchanged fields does rest on them. This is not stored.
     package var isSelfContained: Bool { dot != nil && !isReplayed && !keepsVersions }
@@ -50,18 +50,10 @@ package struct Receipt: Sendable {
     /// The versions on which the write's result rests, as far as this receipt lists them.
     package var versionsOfResult: [Dot] {
         (dot.map { [$0] } ?? []) + (dot == nil || (keepsVersions && !isReplayed) ? live : [])
-            + applied.flatMap(\.versionsLeft)
-    }
-
-    /// Whether the result rests on more than `versionsOfResult`.
-    package var omitsVersions: Bool {
-        // An increment, whose receipt has a value, rests only on the cell at its dot.
-        (dot == nil && !listsAllVersions)
-            || applied.contains { $0.value == nil && !$0.listsAllVersions }
     }
 
     /// The versions that the write left live in its log; if it made no record, those that it found.
-    private var versionsLeft: [Dot] {
+    package var versionsLeft: [Dot] {
         dot.map { last in [last] + live.filter { $0.author == last.author } } ?? live
     }
 

@@ -61,7 +61,8 @@ class SiteTestCase(unittest.TestCase):
     def converge(self, *servers):
         def digests(server):
             scopes = server.admin("GET", "/v1/digest").json()["digests"]
-            return {s["scope"]: s["root"] for s in scopes if s["scope"].startswith(("_mesh", "_tokens", "st", "or"))}
+            prefixes = ("_mesh", "_tokens", "st", "or", "cards")
+            return {s["scope"]: s["root"] for s in scopes if s["scope"].startswith(prefixes)}
 
         def agree():
             first, *others = map(digests, servers)
@@ -357,20 +358,42 @@ class Acknowledgements(SiteTestCase):
                 self.assertEqual(response.headers["Mesh-Replayed"], "true")
                 self.assertEqual(response.status, 200 if name.startswith("intact") else 202)
 
-    def test_a_neighbour_does_not_confirm_a_key_only_retry_of_an_object_that_it_has_in_part(self):
+    def test_a_neighbour_does_not_confirm_a_retry_of_an_object_that_it_has_in_part(self):
+        modes = {"intact": None, "partial": None, "intact-key-only": "key", "partial-key-only": "key"}
+
         def send(server, key, level):
-            return self.batch(server, key, [key], f"ack={level}&wait=8s", namespace="cards")
+            return self.batch(server, key, [key], f"ack={level}&wait=8s", namespace="cards", mode=modes[key])
 
         self.mesh.namespace(self.centre, "cards", "fields", audience="site", writers="site")
         self.converge(self.centre, *self.site)
         self.stop(self.centre)
-        for key in ("intact", "partial"):
+        for key in modes:
             self.assertTrue(send(self.high, key, "site:2").json()["reached"])
         self.stop(*self.site)
-        lose(self.low, "DELETE FROM record WHERE rowid = (SELECT max(rowid) FROM record WHERE key = 'partial')")
+        first_fields = "SELECT max(sequence) - 1 FROM record WHERE key LIKE 'partial%' GROUP BY key"
+        lose(self.low, f"DELETE FROM record WHERE key LIKE 'partial%' AND sequence IN ({first_fields})")
         self.start(self.centre, self.low)
-        self.assertEqual(send(self.low, "intact", "central").status, 200)
-        self.assertEqual(send(self.low, "partial", "central").status, 202)
+        self.converge(self.centre, self.low)
+        for key in modes:
+            with self.subTest(key):
+                self.assertEqual(send(self.low, key, "central").status, 200 if key.startswith("intact") else 202)
+
+    def test_a_restored_server_confirms_a_retry_of_a_wide_object_that_a_peer_has_returned(self):
+        def send(mode):
+            return self.batch(self.high, str(mode), [str(mode)], "ack=site:2&wait=8s", "cards", mode, "abcdef")
+
+        self.mesh.namespace(self.centre, "cards", "fields", audience="site", writers="site")
+        self.converge(self.centre, *self.site)
+        backup = self.back_up(self.high)
+        for mode in (None, "key"):
+            self.assertTrue(send(mode).json()["reached"])
+        self.stop(self.high)
+        self.restore(self.high, backup)
+        self.start(self.high)
+        self.converge(self.centre, *self.site)
+        for mode in (None, "key"):
+            response = send(mode)
+            self.assertEqual((response.status, response.headers["Mesh-Replayed"]), (200, "true"))
 
     def test_a_key_only_retry_is_not_confirmed_if_the_tombstone_that_it_found_is_lost(self):
         def delete(wait):
@@ -385,6 +408,7 @@ class Acknowledgements(SiteTestCase):
         lose(self.high, "DELETE FROM record WHERE key = 'door'")
         self.start(*self.site)
         self.converge(*self.site)
+        self.assertTrue(self.put(self.high, "light", "ack=site:2&wait=8s").json()["reached"])
         self.assertEqual(delete("8s").status, 202)
 
     def test_a_file_that_lost_a_chunk_is_not_confirmed(self):
