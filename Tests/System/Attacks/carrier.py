@@ -117,6 +117,8 @@ def reach_other_addresses_through_a_carrier(bed):
         except BlockingIOError:
             pass
     centre.process.send_signal(signal.SIGSTOP)
+    # Its other threads run until one has taken the signal, and could free the place of a tunnel.
+    os.waitid(os.P_PID, centre.process.pid, os.WSTOPPED)
     for number in range(100, 120):
         link.frame(number, OPEN, short(b"s9") + short(b"link"))
         for _ in range(12):
