@@ -260,11 +260,12 @@ extension Store {
         let log = LogName(scope: prices, author: clone.author)
         let winner = try #require(try centre.reader.logs.end(of: log)).commit
         // Vary the timestamp to find a commit with a higher hash than the server's.
-        let candidates = try (1...200).map {
-            clone.commit(prices, [try clone.record("soup", "acknowledged", stamp: $0)])
+        func candidate(_ stamp: UInt64) throws -> Commit {
+            clone.commit(prices, [try clone.record("soup", "acknowledged", stamp: stamp)])
         }
-        let losingCommit = try #require(
-            candidates.first { $0.header.id(in: mesh.root.meshID) > winner })
+        var stamp: UInt64 = 1
+        while try candidate(stamp).header.id(in: mesh.root.meshID) <= winner { stamp += 1 }
+        let losingCommit = try candidate(stamp)
         try await rebootDaily(days: 8)
         #expect(try await centre.receive(clone.fill([losingCommit])).losingCommits.count == 1)
         try FileManager.default.removeItem(atPath: mesh.path(identity))
