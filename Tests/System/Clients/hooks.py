@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Teaches schemathesis two rules that OpenAPI cannot express.
+"""Teaches schemathesis three rules that OpenAPI cannot express.
 
-`Mesh-Retry`, `Mesh-Idempotency` and `series` need an idempotency key, and a field's name is limited in bytes rather
-than characters.
+`Mesh-Retry`, `Mesh-Idempotency` and `series` need an idempotency key. A field's name is limited in bytes rather than
+characters. A scan resumes only from a token that the server issued.
 """
 
+import re
 import uuid
 
 import schemathesis
+from schemathesis.openapi.checks import RejectedPositiveData
 
 
 def fitting(name):
@@ -23,3 +25,13 @@ def before_call(_context, case, _arguments):
         return
     if case.headers.get("Mesh-Retry") == "true" or "Mesh-Idempotency" in case.headers or "series" in case.query:
         case.headers["Idempotency-Key"] = uuid.uuid4().hex
+
+
+def resumes_scan(case):
+    query = case.body if case.path == "/v1/query/{namespace}" else case.query
+    return re.fullmatch("[0-9a-fA-F]{32}", str(query.get("scan"))) is not None
+
+
+@schemathesis.hook
+def filter_failure(_context, failure, case, response):
+    return not (isinstance(failure, RejectedPositiveData) and response.status_code == 412 and resumes_scan(case))
