@@ -9,10 +9,12 @@ func fuzzSchema(_ bytes: [UInt8]) {
     guard let document = lines.first, let schema = try? ValueSchema(decoding: document) else {
         return
     }
-    // The identifier keeps references to "#" within the inner schema.
+    // The identifier keeps references within the inner schema. Its path is that of a document
+    // without one, so that relative references such as ".#" resolve alike.
+    let trimmed = document.drop { " \t\r".utf8.contains($0) }
     let inner =
-        document.first == UInt8(ascii: "{")
-        ? Array(#"{"$id":"inner","#.utf8) + document.dropFirst() : document
+        trimmed.first == UInt8(ascii: "{")
+        ? Array(#"{"$id":"inner:/","#.utf8) + trimmed.dropFirst() : document
     let negation = try? ValueSchema(decoding: Array(#"{"not":"#.utf8) + inner + Array("}".utf8))
     let anything = try? ValueSchema(decoding: Array("true".utf8))
     for value in lines.dropFirst() {
