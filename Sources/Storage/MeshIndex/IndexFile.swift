@@ -60,9 +60,7 @@ struct IndexFile {
             try db.execute(sql: "PRAGMA cache_size = -\(kibibytes); PRAGMA temp_store = MEMORY")
             try SQLFunctions.install(in: db)
         }
-        let database = try DatabasePool(
-            path: path ?? Database.inMemory, readerCount: path == nil ? 0 : QuerySlots.count,
-            options: options)
+        let database: DatabasePool = try connect(to: path, options)
         // With a reader, closing leaves the log's files, which a full disk could not create again.
         try database.withReader { _ in }
         return try database.write { db in
@@ -80,6 +78,19 @@ struct IndexFile {
             return IndexFile(
                 database: database, position: position,
                 indexes: try catalogue("WHERE whole = 1", [], in: db))
+        }
+    }
+
+    private static func connect(to path: String?, _ options: Database.Options) throws
+        -> DatabasePool
+    {
+        guard let path else { return try DatabasePool(path: Database.inMemory, options: options) }
+        do {
+            return try DatabasePool(path: path, readerCount: QuerySlots.count, options: options)
+        } catch  where StoreError(error) == .diskFull {
+            // SQLite truncates the `-shm` file on opening, and another writer can take that space.
+            let uri: String = Database.uri(of: path, setting: Database.privateWALIndex)
+            return try DatabasePool(path: uri, readerCount: QuerySlots.count, options: options)
         }
     }
 

@@ -31,6 +31,14 @@ public final class Database {
 
     /// The path of a database that has no file.
     public static let inMemory: String = ":memory:"
+    /// The URI parameter that asks the server's VFS to keep the WAL index in memory.
+    package static let privateWALIndex: String = "private_wal_index"
+
+    /// The path with which to open a file with one of SQLite's Boolean URI parameters set.
+    package static func uri(of path: String, setting parameter: String) -> String {
+        let escaped: [String] = path.utf8.map { "%" + ($0 < 16 ? "0" : "") + String($0, radix: 16) }
+        return "file:\(escaped.joined())?\(parameter)=1"
+    }
 
     let connection: Connection
 

@@ -42,9 +42,8 @@ enum ExternalCopy {
         let result: String?
         do {
             // Immutable, so that SQLite creates no files beside it.
-            let escaped = path.utf8.map { "%" + ($0 < 16 ? "0" : "") + String($0, radix: 16) }
-            let db = try Database(
-                path: "file:\(escaped.joined())?immutable=1", options: .init(isReadOnly: true))
+            let uri: String = Database.uri(of: path, setting: "immutable")
+            let db = try Database(path: uri, options: .init(isReadOnly: true))
             result = try db.first("PRAGMA integrity_check(1)") { $0.only.text }
         } catch { throw StoreError(translating: error) }
         guard result == "ok" else {

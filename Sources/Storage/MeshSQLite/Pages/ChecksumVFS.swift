@@ -119,7 +119,7 @@ private func open(
     // Temporary and simulated files have no path on a disk.
     let path: UnsafePointer<CChar>? = ChecksumVFS.baseName.withLock { $0 == "unix" } ? name : nil
     if let path, flags & SQLITE_OPEN_MAIN_DB != 0, flags & SQLITE_OPEN_READWRITE != 0 {
-        baseVFS = FullDisk.exclusiveVFS(for: String(cString: path)) ?? baseVFS
+        baseVFS = FullDisk.exclusiveVFS(for: path) ?? baseVFS
     }
     file.pointee.pMethods = nil
     let memory = UnsafeMutableRawPointer.allocate(

@@ -3,6 +3,7 @@
 internal import CSQLite
 internal import Glibc
 internal import MeshBasics
+internal import MeshSQL
 internal import MeshStore
 
 /// Makes every lack of space an `SQLITE_FULL`. SQLite's Unix layer does that only for `ENOSPC` on a
@@ -25,8 +26,15 @@ enum FullDisk {
     /// The VFS for a database's writer, if the index of its log must be kept in memory.
     ///
     /// At the limit of a btrfs quota, a write to the mapped `-shm` file raises SIGBUS. `unix-excl`
-    /// has no such file, and therefore locks other processes out.
-    static func exclusiveVFS(for path: String) -> UnsafeMutablePointer<sqlite3_vfs>? {
+    /// has no such file, and therefore locks other processes out. `Database.privateWALIndex` asks
+    /// for it on any file system.
+    ///
+    /// - Parameter name: SQLite's own pointer, because the URI parameters follow the path.
+    static func exclusiveVFS(for name: UnsafePointer<CChar>) -> UnsafeMutablePointer<sqlite3_vfs>? {
+        if sqlite3_uri_boolean(name, Database.privateWALIndex, 0) != 0 {
+            return sqlite3_vfs_find("unix-excl")
+        }
+        let path = String(cString: name)
         var quotas = glob_t()
         defer { globfree(&quotas) }
         guard glob("/sys/fs/btrfs/*/qgroups", 0, nil, &quotas) == 0,

@@ -126,8 +126,7 @@ def test_a_server_that_writes_up_to_its_quota_keeps_running_and_recovers(shop: N
     assert not any(code in log for code in ("database_corrupt", "disk_failed", "writes_lost")), log
 
 
-@pytest.mark.parametrize("disk", ["quota", "tmpfs"], indirect=True)
-def test_an_index_without_space_answers_from_its_last_position_and_says_so(shop: Node, disk: Path) -> None:
+def stop_with_lagging_index(shop: Node, disk: Path) -> None:
     # The index gets behind while its file is hidden, so that no background update can come before the disk is full.
     shop.stop()
     hidden = disk / "hidden"
@@ -135,17 +134,48 @@ def test_an_index_without_space_answers_from_its_last_position_and_says_so(shop:
     for file in shop.data.glob("index.sqlite*"):
         file.rename(hidden / file.name)
     shop.start()
-    writes = [{"op": "put", "key": str(n), "value": {"name": "tea", "text": "x" * 10_000}} for n in range(50)]
+    # With long keys, the update needs more than the few pages that a start can free.
+    writes = [{"op": "put", "key": f"{n:0500}", "value": {"name": "tea", "text": "x" * 10_000}} for n in range(50)]
     assert shop.post("/v1/batch", {"namespace": "menu", "writes": writes}).status < 300
     shop.stop()
     for file in hidden.iterdir():
         file.replace(shop.data / file.name)
+
+
+@pytest.mark.parametrize("disk", ["quota", "tmpfs"], indirect=True)
+def test_an_index_without_space_answers_from_its_last_position_and_says_so(shop: Node, disk: Path) -> None:
+    stop_with_lagging_index(shop, disk)
     fill(disk)
     shop.start()
 
     assert answers(shop) == [(1, ["index_stale"])] * 2
     free(disk)
     assert answers(shop) == [(51, [])] * 2
+
+
+@pytest.mark.parametrize("disk", ["tmpfs"], indirect=True)
+def test_an_index_opens_without_space_for_its_wal_index(shop: Node, disk: Path) -> None:
+    stop_with_lagging_index(shop, disk)
+    # SQLite truncates this file on opening, and any other writer can take the space before it grows again.
+    wal_index = shop.data / "index.sqlite-shm"
+    whole = wal_index.stat().st_size
+    os.truncate(wal_index, 0)
+    fill(disk)
+
+    with (shop.data / "index.sqlite").open("rb") as index:
+        shop.start()
+        assert answers(shop) == [(1, ["index_stale"])] * 2
+        free(disk)
+        eventually(lambda: shop.get("/readyz").status == 200, "readiness")
+        # Until a write has saved this start in the store, a kill makes the server rebuild any index.
+        assert shop.put("menu/last", {"name": "tea"}).status == 201
+        assert answers(shop) == [(52, [])] * 2
+        assert wal_index.stat().st_size < whole
+
+        shop.stop(signal.SIGKILL)
+        shop.start()
+        assert answers(shop) == [(52, [])] * 2
+        assert os.fstat(index.fileno()).st_nlink == 1, "the index was rebuilt"
 
 
 @pytest.mark.parametrize("disk", ["quota"], indirect=True)
