@@ -10,7 +10,7 @@ func fuzzSchema(_ bytes: [UInt8]) {
         return
     }
     // The identifier keeps references within the inner schema. Its path is that of a document
-    // without one, so that relative references such as ".#" resolve alike.
+    // without `$id`, so that relative references such as ".#" resolve alike.
     let trimmed = document.drop { " \t\r".utf8.contains($0) }
     let inner =
         trimmed.first == UInt8(ascii: "{")
