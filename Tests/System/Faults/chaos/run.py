@@ -22,7 +22,7 @@ TRIES = 4
 """How often a kind of fault may miss before the run fails for it."""
 HEAL_SECONDS = 180
 COVERAGE_SECONDS = 30
-"""How long the clients may go on after the last fault, until enough confirmations are checked."""
+"""How long the clients may go on without faults, until enough confirmations are checked."""
 RESOLVE_SECONDS = 90
 UPGRADE_FAULTS = ("pause", "kill", "partition", "cable")
 
@@ -58,6 +58,7 @@ class Run:
         return [kind for kind in self._kinds if not self.effective[kind]]
 
     def perform(self, upgrade_to: Path | None) -> list[Violation]:
+        paused = 0.0
         try:
             if upgrade_to:
                 self._upgrade(upgrade_to)
@@ -66,13 +67,15 @@ class Run:
             if has_recent_features(self.cluster.centre.programs):
                 self.clients.use_recent_features(Random(self._seed))
             self._inject_faults()
+            if self.clients.auditor.tally.shortfalls and not self.clients.gave_up.is_set():
+                paused = self._clear_backlog()
             self._await_coverage()
         except (AssertionError, OSError) as error:
             self._violations.append(Violation("unavailable", "cluster", str(error)))
         self.clients.stop()
         self._say("healing")
         running = self._resume_servers()
-        self.clients.pending.finish(RESOLVE_SECONDS)
+        self.clients.pending.finish(RESOLVE_SECONDS - paused)
         snapshots = self._read_servers(running)
         told = self.clients.violations + self.clients.auditor.violations + self.clients.pending.violations
         return self._violations + told + check(self.clients.history, snapshots)
@@ -110,6 +113,15 @@ class Run:
                 self._round(at_site, next((kind for kind in missing if kind in CENTRE_FAULTS), None))
             else:
                 return
+
+    def _clear_backlog(self) -> float:
+        """A centre with a backlog confirms nothing within a request's wait. Return how long the clients paused."""
+        began = time.monotonic()
+        with self.clients.suspended():
+            assert wait_for_equal_digests(self.cluster.hosts, RESOLVE_SECONDS), "no convergence after the last fault"
+        paused = time.monotonic() - began
+        self._say(f"paused for {paused:.0f} s: {', '.join(self.clients.auditor.tally.shortfalls)}")
+        return paused
 
     def _await_coverage(self) -> None:
         end = time.monotonic() + COVERAGE_SECONDS
