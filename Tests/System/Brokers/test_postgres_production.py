@@ -18,13 +18,14 @@ from harness.brokers import Bridge, Postgres
 from .postgres_source import exact
 from .suite import continuously
 
-pytestmark = [pytest.mark.release, pytest.mark.early, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.release, pytest.mark.early, pytest.mark.timeout(1800)]
 
 PLAIN = 48
 # The namespace of each table. Most share theirs, so a snapshot must spare the records of other tables.
 TABLES = {f"t{n}": f"group{n % 12}" for n in range(PLAIN)} | {"products": "products", "stock": "stock"}
 SHOPS = ("north", "south")
-TIMEOUT = 180
+# The bridge copies and checks one table at a time, which takes minutes beside the other tests of a release.
+TIMEOUT = 600
 
 SCHEMA = """
     CREATE ROLE company LOGIN REPLICATION;
@@ -176,7 +177,7 @@ def assert_mirrored(application, fleet):
 
 
 def load_through_a_kill(application, fleet):
-    result = fleet.bridge.check()
+    result = fleet.bridge.check(TIMEOUT)
     assert result.returncode == ExitCode.SUCCESS, result.stdout + result.stderr
     fleet.bridge.start()
     eventually(fleet.snapshots, "the first table", TIMEOUT)
@@ -214,7 +215,7 @@ def switch_over(application, fleet, replica):
     application.sql("UPDATE products SET id = 'ean' || number, notes = NULL WHERE number >= 100")
     assert_mirrored(application, fleet)
     fleet.await_letters(0)
-    result = fleet.standby.check()
+    result = fleet.standby.check(TIMEOUT)
     assert f"pg_drop_replication_slot('{left_behind}')" in result.stdout + result.stderr
 
 

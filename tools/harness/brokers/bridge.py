@@ -53,9 +53,10 @@ class Bridge:
         self.process.send_signal(how)
         return self.process.wait(60)
 
-    def check(self) -> subprocess.CompletedProcess[str]:
+    def check(self, timeout: float = 120) -> subprocess.CompletedProcess[str]:
         self.file.write_text(json.dumps(self.settings, indent=2))
-        return self.sandbox.run(self.programs / "meshbridge", "check", "--config", self.file, check=False)
+        program = self.programs / "meshbridge"
+        return self.sandbox.run(program, "check", "--config", self.file, check=False, timeout=timeout)
 
     def metric(self, name: str, connector: str, label: str = "") -> float:
         assert self.process.poll() is None, f"meshbridge exited {self.process.returncode}: {self.logs[-1].read_text()}"
