@@ -52,6 +52,8 @@ class Clients:
         """Per server, the sales that it committed without the requested copies (202)."""
         self.always_replicate = False
         """Whether the clients that normally accept `ack=local` ask for `site:2` too."""
+        self.sell_locally = True
+        """Once this is false, the sellers that accept `ack=local` end."""
         self.expect_duplicates = False
         self.expect_reverts = False
         """Whether a server of release 0.1.0 may apply a late attempt over a later write."""
@@ -121,7 +123,7 @@ class Clients:
         for request in requests:
             with self._state:
                 self._state.wait_for(lambda: not self._suspended)
-                if self._stopped:
+                if self._stopped or (request.level == "local" and not self.sell_locally):
                     return
                 self._busy += 1
                 tolerant = self.expect_duplicates

@@ -115,8 +115,13 @@ class Run:
                 return
 
     def _clear_backlog(self) -> float:
-        """A centre with a backlog confirms nothing within a request's wait. Return how long the clients paused."""
+        """End the `ack=local` sellers, pause the others until the servers converge, and return how long that took.
+
+        A centre with a backlog confirms nothing within a request's wait.
+        """
         began = time.monotonic()
+        # The `ack=local` sellers do not wait for replication, so on a busy machine they would renew the backlog.
+        self.clients.sell_locally = False
         with self.clients.suspended():
             assert wait_for_equal_digests(self.cluster.hosts, RESOLVE_SECONDS), "no convergence after the last fault"
         paused = time.monotonic() - began
