@@ -28,7 +28,7 @@ def start_centre(sandbox, expected):
     centre = Server(sandbox, "centre")
     centre.address = expected.get("address", centre.address)
     centre.start()
-    # Unpacked data counts as restored, so the server refuses to list tokens until it has found that it lacks none.
+    # A server without namespaces counts as new at each start, and refuses to list all tokens until a peer has linked.
     eventually(lambda: centre.admin("GET", "/v1/tokens?site=*").status == 200, "all tokens")
     return centre
 
