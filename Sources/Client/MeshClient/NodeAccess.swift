@@ -20,8 +20,7 @@ extension NodeClient {
     }
 
     package func revokeSession(_ name: String, site: String?) async throws {
-        let path: String = "/v1/pairings/\(Path.escape(name))" + Path.site(site)
-        _ = try await connection.perform(APICall(method: "DELETE", path: path))
+        try await delete("/v1/pairings/\(Path.escape(name))" + Path.site(site))
     }
 
     /// One page of the tokens of all sites that the node holds.

@@ -115,14 +115,12 @@ public struct NodeClient: Sendable {
         _ server: String, _ topic: String, subject: String? = nil
     ) async throws -> Answer {
         let about = subject.map { "&subject=\(Path.escape($0))" } ?? ""
-        let path = "/v1/ask/\(Path.escape(server))?question=\(topic)\(about)"
-        return try Self.decode(try await connection.perform(APICall(method: "POST", path: path)))
+        return try await post("/v1/ask/\(Path.escape(server))?question=\(topic)\(about)")
     }
 
     /// Removes the node from its mesh permanently. Needs the admin socket.
     public func leave(force: Bool = false) async throws -> LeaveView {
-        let path = "/v1/leave" + (force ? "?force=true" : "")
-        return try Self.decode(try await connection.perform(APICall(method: "POST", path: path)))
+        try await post("/v1/leave" + (force ? "?force=true" : ""))
     }
 
     /// Starts an anti-entropy round with the node's peers.
@@ -171,8 +169,7 @@ public struct NodeClient: Sendable {
 
     /// Revokes a token on all servers of the site.
     public func revokeToken(_ name: String, site: String? = nil) async throws {
-        let path = "/v1/tokens/\(Path.escape(name))" + Path.site(site)
-        _ = try await connection.perform(APICall(method: "DELETE", path: path))
+        try await delete("/v1/tokens/\(Path.escape(name))" + Path.site(site))
     }
 
     /// The servers of the node's site, with their URLs.
@@ -242,8 +239,7 @@ public struct NodeClient: Sendable {
         _ namespace: String, _ parameters: [(String, String)]
     ) async throws -> [UInt8] {
         let all = parameters.map { "\(Path.escape($0))=\(Path.escape($1))" }.joined(separator: "&")
-        let path = "/v1/records/\(Path.escape(namespace))?\(all)"
-        return try await connection.perform(APICall(path: path)).body
+        return try await body(at: "/v1/records/\(Path.escape(namespace))?\(all)")
     }
 
     /// Runs a query that is given as JSON, and returns the raw JSON result.
@@ -281,8 +277,7 @@ public struct NodeClient: Sendable {
 
     /// Removes a namespace's index.
     public func removeIndex(of namespace: String) async throws {
-        let path = "/v1/indexes/\(Path.escape(namespace))"
-        _ = try await connection.perform(APICall(method: "DELETE", path: path))
+        try await delete("/v1/indexes/\(Path.escape(namespace))")
     }
 
     // MARK: Streams
@@ -339,6 +334,18 @@ public struct NodeClient: Sendable {
 
     func get<T: Decodable>(_ path: String) async throws -> T {
         try Self.decode(try await connection.perform(APICall(path: path)))
+    }
+
+    func body(at path: String) async throws -> [UInt8] {
+        try await connection.perform(APICall(path: path)).body
+    }
+
+    func post<T: Decodable>(_ path: String) async throws -> T {
+        try Self.decode(try await connection.perform(APICall(method: "POST", path: path)))
+    }
+
+    func delete(_ path: String) async throws {
+        _ = try await connection.perform(APICall(method: "DELETE", path: path))
     }
 
     func send<T: Decodable>(_ method: String, _ path: String, body: [UInt8]) async throws -> T {

@@ -9,32 +9,17 @@ extension NodeClient {
 
     /// The signed document of a channel's latest release; nil if there is none.
     public func latestRelease(_ channel: String) async throws -> [UInt8]? {
-        do {
-            return try await connection.perform(
-                APICall(path: "/v1/content/latest/\(Path.escape(channel))")
-            ).body
-        } catch let problem as Problem where problem.status == 404 {
-            return nil
-        }
+        try await document("/v1/content/latest/\(Path.escape(channel))")
     }
 
     /// The signed document of a release; nil if the node does not have it.
     public func release(_ number: String, of channel: String) async throws -> [UInt8]? {
-        do {
-            let path = "/v1/content/releases/\(Path.escape(channel))/\(Path.escape(number))"
-            return try await connection.perform(APICall(path: path)).body
-        } catch let problem as Problem where problem.status == 404 {
-            return nil
-        }
+        try await document("/v1/content/releases/\(Path.escape(channel))/\(Path.escape(number))")
     }
 
     /// An encoded manifest; nil if the node does not have it.
     public func manifest(_ name: String) async throws -> [UInt8]? {
-        do {
-            return try await connection.perform(APICall(path: "/v1/content/manifests/\(name)")).body
-        } catch let problem as Problem where problem.status == 404 {
-            return nil
-        }
+        try await document("/v1/content/manifests/\(name)")
     }
 
     /// Begins a publication.
@@ -59,7 +44,7 @@ extension NodeClient {
     public func chunks(_ manifest: String, _ indexes: Range<Int>) async throws -> [UInt8] {
         let path =
             "/v1/content/chunks/\(manifest)?places=\(indexes.lowerBound)-\(indexes.upperBound)"
-        return try await connection.perform(APICall(path: path)).body
+        return try await body(at: path)
     }
 
     /// Completes a publication, which starts the release's distribution.
@@ -82,6 +67,14 @@ extension NodeClient {
     /// - Parameter dryRun: whether only to list them.
     public func pruneContent(_ channel: String, dryRun: Bool = false) async throws -> PruneView {
         try await post("/v1/content/prune/\(Path.escape(channel))?dry_run=\(dryRun)", [])
+    }
+
+    private func document(_ path: String) async throws -> [UInt8]? {
+        do {
+            return try await body(at: path)
+        } catch let problem as Problem where problem.status == 404 {
+            return nil
+        }
     }
 
     private func octets(_ path: String, _ body: [UInt8]) -> APICall {

@@ -12,11 +12,10 @@ extension NodeClient {
         let path: String =
             "/v1/ask/\(Path.escape(server))?question=logs&level=\(level ?? "trace")"
             + (since.map { "&since=\($0)" } ?? "")
-        var log: LogLinesView = try Self.decode(try await perform(posting: path))
+        var log: LogLinesView = try await post(path)
         for _ in 1..<Self.logPagesMax {
             guard let before = log.earlier else { break }
-            let page: LogLinesView = try Self.decode(
-                try await perform(posting: "\(path)&before=\(before)"))
+            let page: LogLinesView = try await post("\(path)&before=\(before)")
             log.lines = page.lines + log.lines
             log.earlier = page.earlier
         }

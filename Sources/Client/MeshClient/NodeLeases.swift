@@ -17,8 +17,7 @@ extension NodeClient {
 
     /// Ends an instance's lease, or withdraws its claim.
     package func releaseLease(_ name: String, instance: String) async throws {
-        let path: String = Self.leasePath(name) + "?instance=\(Path.escape(instance))"
-        _ = try await connection.perform(APICall(method: "DELETE", path: path))
+        try await delete(Self.leasePath(name) + "?instance=\(Path.escape(instance))")
     }
 
     /// Renews a lease, reports the previous event, and waits up to a second for the next.
@@ -35,13 +34,11 @@ extension NodeClient {
     }
 
     package func retireService(_ name: String, site: String?) async throws {
-        let path: String = Self.leasePath(name) + "/records" + Path.site(site)
-        _ = try await connection.perform(APICall(method: "DELETE", path: path))
+        try await delete(Self.leasePath(name) + "/records" + Path.site(site))
     }
 
     package func dropEvent(_ id: String, of name: String, site: String?) async throws {
-        let path: String = Self.leasePath(name) + "/events/\(Path.escape(id))" + Path.site(site)
-        _ = try await connection.perform(APICall(method: "DELETE", path: path))
+        try await delete(Self.leasePath(name) + "/events/\(Path.escape(id))" + Path.site(site))
     }
 
     private static func leasePath(_ name: String) -> String { "/v1/leases/\(Path.escape(name))" }

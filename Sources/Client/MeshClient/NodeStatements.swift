@@ -35,7 +35,7 @@ extension NodeClient {
 
     /// The JSON Schema that a namespace's values must match.
     public func schema(of namespace: String) async throws -> [UInt8] {
-        try await connection.perform(APICall(path: "/v1/schemas/\(Path.escape(namespace))")).body
+        try await body(at: "/v1/schemas/\(Path.escape(namespace))")
     }
 
     /// Sets a namespace's JSON Schema. The node must be central.
@@ -50,9 +50,5 @@ extension NodeClient {
 
     private func put(_ path: String, _ body: some Sequence<UInt8>) async throws {
         _ = try await connection.perform(APICall("PUT", path, json: Array(body)))
-    }
-
-    private func delete(_ path: String) async throws {
-        _ = try await connection.perform(APICall(method: "DELETE", path: path))
     }
 }

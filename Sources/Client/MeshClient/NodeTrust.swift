@@ -51,8 +51,7 @@ extension NodeClient {
     /// - Parameter host: the address from which it connects; required if there are several.
     public func unlock(_ subject: String, from host: String? = nil) async throws -> UnlockView {
         let query = host.map { "?from=\(Path.escape($0))" } ?? ""
-        let call = APICall(method: "POST", path: "/v1/unlock/\(Path.escape(subject))\(query)")
-        return try Self.decode(try await connection.perform(call))
+        return try await post("/v1/unlock/\(Path.escape(subject))\(query)")
     }
 
     /// The challenge of a locked server. A server that is not locked does not have this route.
@@ -61,8 +60,7 @@ extension NodeClient {
     /// Asks a server that escrows the key of `server` for a code; only over the admin socket.
     package func unlockCode(for server: String, challenge: String) async throws -> String {
         let path = "/v1/unlock-codes/\(Path.escape(server))?challenge=\(Path.escape(challenge))"
-        let body: UnlockCodeBody = try Self.decode(
-            try await connection.perform(APICall(method: "POST", path: path)))
+        let body: UnlockCodeBody = try await post(path)
         return body.code
     }
 

@@ -16,11 +16,10 @@ extension NodeClient {
 
     /// Repeat this every few seconds until the turn is granted.
     package func requestTurn() async throws -> TurnView {
-        try Self.decode(
-            try await connection.perform(APICall(method: "POST", path: "/v1/turn")))
+        try await post("/v1/turn")
     }
 
     package func endTurn() async throws {
-        _ = try await connection.perform(APICall(method: "DELETE", path: "/v1/turn"))
+        try await delete("/v1/turn")
     }
 }

@@ -30,15 +30,13 @@ public struct RightsClient: Sendable {
     ///
     /// Whatever the connected server subtracted after the backup or copy can be subtracted again.
     public func resume() async throws -> SiteRightsView {
-        let call = APICall(method: "POST", path: "/v1/rights-resumption")
-        return try NodeClient.decode(try await node.connection.perform(call))
+        try await node.post("/v1/rights-resumption")
     }
 
     /// Lets the site use the rights of a server that is switched off.
     ///
     /// Rights are used twice if that server is running, or made subtractions that no neighbour has.
     public func release(_ server: String) async throws -> SiteRightsView {
-        let call = APICall(method: "POST", path: "/v1/rights-releases/\(Path.escape(server))")
-        return try NodeClient.decode(try await node.connection.perform(call))
+        try await node.post("/v1/rights-releases/\(Path.escape(server))")
     }
 }
