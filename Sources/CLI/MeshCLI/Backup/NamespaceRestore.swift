@@ -63,7 +63,7 @@ struct NamespaceRestore {
         }
         return try Store(
             path: staging.database, identity: keys.identity(), lock: nil,
-            wallMilliseconds: { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) })
+            wallMilliseconds: { SigningClock.now })
     }
 
     private func compare(_ backup: Store, ownSite: String, into plan: RestorePlan) async throws

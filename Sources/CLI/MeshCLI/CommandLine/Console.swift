@@ -119,10 +119,7 @@ enum Console {
 
     /// Saturates instead of trapping, because the numbers come from an untrusted server.
     static func saturatingSum(_ numbers: [UInt64]) -> UInt64 {
-        numbers.reduce(0) { sum, number in
-            let (value, overflows) = sum.addingReportingOverflow(number)
-            return overflows ? .max : value
-        }
+        numbers.reduce(0) { (sum: UInt64, number: UInt64) in sum.saturatingAdd(number) }
     }
 
     /// A number with a noun that has a regular plural.

@@ -293,8 +293,6 @@ struct BridgeCommand: AsyncParsableCommand {
 
         func run() async throws { try await selection.request(.discard) }
     }
-
-    static var nowMs: UInt64 { UInt64(max(0, Date().timeIntervalSince1970 * 1000)) }
 }
 
 extension BridgeCommand.Location {

@@ -28,7 +28,7 @@ extension BridgeCommand {
             while .now < deadline {
                 try await Task.sleep(for: .milliseconds(250))
                 let reports = try await location.statuses().filter { $0.bridge == status.bridge }
-                guard let response = request.outcome(in: reports, nowMs: BridgeCommand.nowMs) else {
+                guard let response = request.outcome(in: reports, nowMs: SigningClock.now) else {
                     continue
                 }
                 if let refusal = response.refusal {

@@ -62,7 +62,7 @@ private struct ConnectorRow: Encodable {
     let problems: [ConnectorProblem]
     private let status: ConnectorStatus
     private let pending: [ConnectorRequest.Action]?
-    private let nowMs = BridgeCommand.nowMs
+    private let nowMs = SigningClock.now
 
     init(
         _ status: ConnectorStatus, among site: [ConnectorStatus],

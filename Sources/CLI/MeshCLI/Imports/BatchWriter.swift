@@ -202,12 +202,7 @@ extension ImportRecord {
         }
     }
 
-    /// Hashes the key in one call, whereas `Array` would hash it byte by byte.
-    var keyHash: Int {
-        var hasher = Hasher()
-        key.withUnsafeBytes { hasher.combine(bytes: $0) }
-        return hasher.finalize()
-    }
+    var keyHash: Int { KeyCount.hash(key) }
 }
 
 func retryingWhileBusy<Value>(_ request: () async throws -> Value) async throws -> Value {

@@ -78,7 +78,8 @@ struct KeyCount {
         return repeats
     }
 
-    private static func hash(_ bytes: [UInt8]) -> Int {
+    /// Hashes the bytes in one call, whereas `Array` would hash them one by one.
+    static func hash(_ bytes: [UInt8]) -> Int {
         var hasher = Hasher()
         bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
         return hasher.finalize()
