@@ -14,8 +14,6 @@ package struct FleetChangesView: Codable, Sendable {
         package static let pending = Status(rawValue: "pending")
         /// The server has not reached the centre through any new seed, so it keeps the old seeds.
         package static let unreached = Status(rawValue: "unreached")
-        /// The server's software is too old to apply fleet changes.
-        package static let unsupported = Status(rawValue: "unsupported")
         /// The responding server does not receive the confirmations of that site.
         package static let unknown = Status(rawValue: "unknown")
     }
