@@ -276,14 +276,12 @@ final class Lease: Sendable {
             defer { for pool in [writer, readers] { pool.close() } }
             let wasAcquired: Bool = !current.row.token.isEmpty
             guard wasAcquired, !current.isClosed, current.outage?.kind != .timedOut else { return }
-            // If this fails, the lease simply expires. The UPDATE does nothing while the store has
-            // `HotRowOverlay` rows. Version 0.2.0 cannot read such rows, and must not take over.
+            // If this fails, the lease simply expires.
             try? Transaction.run(.write, on: writer) { transaction in
                 transaction.queue(
                     """
                     UPDATE holdfast.store SET holder = NULL, beats = beats + 1
                     WHERE store = \(transaction.store) AND holder = \(current.row.token)
-                    AND lease_seconds < \(HotRowOverlay.leaseFlag)
                     """)
                 try transaction.commit()
             }

@@ -17,8 +17,8 @@ extension ObservedLease {
     init(_ row: Row) {
         holder = row["holder"].value
         renewals = row["renewals"].int
-        // `HotRowOverlay` may have set a flag in the column, above the bits of the seconds.
-        duration = .seconds(Int32(clamping: row["lease_seconds"].int % HotRowOverlay.leaseFlag))
+        // Releases up to 0.5.0 add 2^32 to the column while they have a `HotRowOverlay`.
+        duration = .seconds(Int32(clamping: row["lease_seconds"].int % (1 << 32)))
         term = row["term"].int
     }
 }

@@ -16,10 +16,6 @@ internal import MeshCrypto
 /// While the overlay is in use, the row named `overlay` in `mark` holds the name prefix of all
 /// entries. In the SQL, `r` is a hot row, `o` is the row's entry, and `c` is the values to write.
 struct HotRowOverlay {
-    /// Added to `lease_seconds` while an overlay exists. A standby of release 0.2.0 would ignore
-    /// the overlay and read outdated rows, so the huge lease keeps it from taking over.
-    static let leaseFlag: Int = 1 << 32
-
     let transaction: Transaction
     /// The name prefix of all entries. If nil, each statement reads the prefix from the database.
     var prefix: [UInt8]?
@@ -92,7 +88,6 @@ struct HotRowOverlay {
     func begin() -> [UInt8] {
         let prefix: [UInt8] = Array("overlay/".utf8) + Sodium.random(8)
         transaction.queue("INSERT INTO holdfast.mark VALUES(\(store), 'overlay', \(prefix))")
-        setLeaseFlag(to: Self.leaseFlag)
         return prefix
     }
 
@@ -113,7 +108,6 @@ struct HotRowOverlay {
                 FROM c WHERE t.store = c.store AND t.scope = c.scope
                 """)
         transaction.queue("DELETE FROM \(prefixRow)")
-        setLeaseFlag(to: 0)
     }
 
     private func merge(_ table: SQL, by update: SQL) {
@@ -121,14 +115,6 @@ struct HotRowOverlay {
             """
             WITH c AS (SELECT * FROM \(table) t WHERE store = \(store) AND entry IS NOT NULL),
             merged AS (\(update)) DELETE FROM holdfast.mark WHERE ctid = ANY(ARRAY(SELECT entry FROM c))
-            """)
-    }
-
-    private func setLeaseFlag(to flag: Int) {
-        transaction.queue(
-            """
-            UPDATE holdfast.store SET lease_seconds = lease_seconds % \(Self.leaseFlag) + \(flag)
-            WHERE store = \(store)
             """)
     }
 
