@@ -38,18 +38,6 @@ package struct FileStamp: Equatable, Sendable {
         self.init(status)
     }
 
-    package init?(decoding bytes: [UInt8]) {
-        var reader = WireReader(bytes)
-        do throws(WireError) {
-            device = try reader.u64()
-            inode = try reader.u64()
-            byteCount = try reader.u64()
-            modified = Int64(bitPattern: try reader.u64())
-            changed = Int64(bitPattern: try reader.u64())
-            try reader.finish()
-        } catch { return nil }
-    }
-
     package var encoded: [UInt8] {
         var writer = WireWriter(reserving: 40)
         for word in words { writer.u64(word) }

@@ -7,7 +7,6 @@ package import MeshTrust
 /// One linked peer as operators see it.
 package struct PeerStatus: Sendable {
     package let certificate: Certificate
-    package let version: String
     package let origin: LinkOrigin
     package let since: Instant
     /// The lowest of the last three round trips.
@@ -30,8 +29,7 @@ extension PeerStatus {
     init(_ link: Link, liveness: Liveness?, replicator: Replicator) {
         let finding = replicator.recorder.histories[link.node]?.finding ?? .unknown
         self.init(
-            certificate: link.certificate, version: link.peer.version,
-            origin: link.origin, since: link.since,
+            certificate: link.certificate, origin: link.origin, since: link.since,
             roundTrip: liveness?.roundTrip, clockOffset: liveness?.clockOffset,
             syncState: replicator.progress[link.node] ?? PeerSyncState(link.peer),
             resumedAt: liveness?.resumedAt, transferRate: replicator.sender.transferRate(link.id),

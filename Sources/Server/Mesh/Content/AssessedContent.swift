@@ -77,7 +77,7 @@ package struct AssessedContent: Sendable {
         return row
     }
 
-    /// An installer of 0.4.0 reports a package as installed if it has skipped it for being older.
+    /// A release counts as failed on a server that runs a newer version than its package.
     private static func addVersion(
         of server: ObservedServer, to row: inout ServerContentView, in report: ChannelReport?
     ) {

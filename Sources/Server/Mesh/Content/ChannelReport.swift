@@ -62,15 +62,10 @@ package struct ChannelReport: Sendable {
 
 /// Every channel, with what is needed to present it to an operator.
 package struct ContentOverview: Sendable {
-    package struct Server: Sendable {
-        package let name: String
-        package let member: RolloutMember
-    }
-
     package let channels: [ChannelReport]
-    package let own: Server
+    package let own: RolloutMember
     /// Every server whose certificate is known here.
-    package let servers: [NodeID: Server]
+    package let servers: [NodeID: RolloutMember]
     /// This server's clock, in the format of activation times.
     package let localTime: String
     /// The same clock in milliseconds since 1970.
@@ -83,11 +78,11 @@ package struct ContentOverview: Sendable {
     /// The number of servers in each stage of a rollout in progress. Nil for other releases, and
     /// on servers that do not open stages.
     package func stageSizes(of entry: ChannelReport.Entry, in ranges: [SiteRange]) -> [Int]? {
-        guard own.member.isCoordinator, entry.hasPendingStage else { return nil }
+        guard own.isCoordinator, entry.hasPendingStage else { return nil }
         var sizes = [Int](repeating: 0, count: entry.release.stages.count)
         for server in servers.values
-        where ranges.contains(where: { $0.contains(site: server.member.site) }) {
-            if let stage = server.member.stage(in: entry.release) { sizes[stage] += 1 }
+        where ranges.contains(where: { $0.contains(site: server.site) }) {
+            if let stage = server.stage(in: entry.release) { sizes[stage] += 1 }
         }
         return sizes
     }

@@ -43,9 +43,9 @@ package struct ContentService: Sendable {
     package func overview() async throws -> ContentOverview {
         let store = queue.store
         return try await queue.run { worker in
-            var servers: [NodeID: ContentOverview.Server] = [:]
+            var servers: [NodeID: RolloutMember] = [:]
             for certificate in try store.certificates.latest() {
-                servers[certificate.node] = Self.server(
+                servers[certificate.node] = RolloutMember(
                     store.fleetConfig.state.withCurrentGroups(certificate))
             }
             let time = worker.time
@@ -61,15 +61,11 @@ package struct ContentService: Sendable {
             let names: [String] = worker.rollout.channels.keys.sorted()
             return ContentOverview(
                 channels: names.compactMap { ChannelReport($0, worker, records: records) },
-                own: Self.server(store.fleetConfig.certificate),
+                own: RolloutMember(store.fleetConfig.certificate),
                 servers: servers, localTime: time.local, wallMilliseconds: wallNow,
                 isWithinHours: worker.isWithinHours(time.local),
                 heartbeatAge: age)
         }
-    }
-
-    private static func server(_ certificate: Certificate) -> ContentOverview.Server {
-        ContentOverview.Server(name: certificate.ticket.node, member: RolloutMember(certificate))
     }
 
     package func latest(_ channel: String) async throws -> SignedRelease? {

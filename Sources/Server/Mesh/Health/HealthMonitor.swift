@@ -128,7 +128,7 @@ package struct HealthMonitor: Sendable {
         { last in
             let overview = try await contentService.overview()
             let channels = overview.channels.map {
-                ContentWatch.Channel($0, own: overview.own.member.node)
+                ContentWatch.Channel($0, own: overview.own.node)
             }
             var watch = last.rollouts
             watch.observe(channels, localTime: overview.localTime, now: clock.now)

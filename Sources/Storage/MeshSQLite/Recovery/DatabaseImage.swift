@@ -3,7 +3,6 @@
 /// The pages of a database with its write-ahead log applied, read without SQLite.
 struct DatabaseImage {
     struct Page {
-        let number: Int
         var bytes: [UInt8]
         /// Whether the bytes are the current version and match their checksum.
         var isIntact: Bool
@@ -63,7 +62,7 @@ struct DatabaseImage {
         guard !current.isIntact, pageFrames[number] == nil,
             let bytes = PageChecksum.corrected(current.bytes, number: number)
         else { return current }
-        return Page(number: number, bytes: bytes, isIntact: true)
+        return Page(bytes: bytes, isIntact: true)
     }
 
     /// Another version of a page whose newest frame is corrupt or may be missing. An older intact
@@ -72,10 +71,10 @@ struct DatabaseImage {
         guard audit.isCorrupt, let log, let frames = pageFrames[number] else { return nil }
         let newestIntact = try frames.last { try log.isIntact($0) }
         if let newestIntact, newestIntact.index != frames.last?.index {
-            return Page(number: number, bytes: try log.content(of: newestIntact), isIntact: false)
+            return Page(bytes: try log.content(of: newestIntact), isIntact: false)
         }
         guard newestIntact == nil || audit.isTruncated else { return nil }
-        return Page(number: number, bytes: try readFromDatabaseFile(number), isIntact: false)
+        return Page(bytes: try readFromDatabaseFile(number), isIntact: false)
     }
 
     /// Whether the pointer map lists a page as free, in which case it may hold deleted rows.
@@ -89,11 +88,10 @@ struct DatabaseImage {
     private func page(_ number: Int) throws -> Page {
         if let log, let frame = pageFrames[number]?.last {
             let content: [UInt8] = try log.content(of: frame)
-            return Page(number: number, bytes: content, isIntact: try log.isIntact(frame))
+            return Page(bytes: content, isIntact: try log.isIntact(frame))
         }
         let bytes = try readFromDatabaseFile(number)
-        return Page(
-            number: number, bytes: bytes, isIntact: PageChecksum.matches(bytes, number: number))
+        return Page(bytes: bytes, isIntact: PageChecksum.matches(bytes, number: number))
     }
 
     private func readFromDatabaseFile(_ number: Int) throws -> [UInt8] {
