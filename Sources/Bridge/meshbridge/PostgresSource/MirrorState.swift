@@ -16,21 +16,14 @@ struct MirrorState: Sendable {
     }
 
     let mesh: MeshSession
-    let key: String
-    let origin: String
+    let identity: BridgeIdentity
+    let source: String
     let ack: String?
     /// Whether the source has stored a checkpoint since loading one. It does before any batch.
-    let hasWritten: Bool
+    var hasWritten: Bool = false
 
-    init(
-        mesh: MeshSession, identity: BridgeIdentity, source: String, ack: String?,
-        hasWritten: Bool = false
-    ) {
-        self.hasWritten = hasWritten
-        self.mesh = mesh
-        self.ack = ack
-        key = ConnectorKeys(bridge: identity.bridge, connector: source).progress + "postgres"
-        origin = identity.origin(of: source)
+    private var key: String {
+        ConnectorKeys(bridge: identity.bridge, connector: source).progress + "postgres"
     }
 
     func load() async throws -> (checkpoint: ReplicationCheckpoint, etag: String?) {
@@ -97,6 +90,7 @@ struct MirrorState: Sendable {
         }
         guard !namespaces.isEmpty else { return [] }
         let request = FeedRequest(namespaces: namespaces.map(\.name), follow: false)
+        let origin: String = identity.origin(of: source)
         var isComplete = false
         var missing: [MissingRange] = []
         for try await page in try await mesh.site.ask({ try await $0.feed(request) }) {

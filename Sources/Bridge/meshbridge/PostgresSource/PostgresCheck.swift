@@ -49,7 +49,7 @@ actor PostgresCheck {
         for source in sources {
             let names = ReplicationNames(source.settings, identity: identity, source: source.name)
             let database = SourceDatabase(
-                own, settings: source.settings, names: names, mapping: source.mapping)
+                connection: own, settings: source.settings, names: names, mapping: source.mapping)
             do { try TableSnapshot.rehearse(database, in: session) } catch {
                 failures[source.name] = BridgeError("a snapshot cannot start: \(describe(error))")
             }

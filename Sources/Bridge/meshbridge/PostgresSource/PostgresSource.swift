@@ -231,7 +231,8 @@ actor PostgresSource: RowSource {
             return Self.working
         }
         let own = SourceDatabase(
-            try turn.connect(settings), settings: settings, names: names, mapping: source.mapping)
+            connection: try turn.connect(settings), settings: settings, names: names,
+            mapping: source.mapping)
         // A slot retains WAL, so a source that cannot take its snapshot must not create one.
         if turn.slotToCreate != nil { try TableSnapshot.rehearse(own, in: turn.connect(settings)) }
         let mapper: RowMapper = try own.prepare()

@@ -67,7 +67,7 @@ actor SharedDatabase {
         try stream.slot.lock(siblings)
         let names = ReplicationNames(settings, identity: identity, source: source.name)
         members[source.name] = SourceDatabase(
-            connection, settings: settings, names: names, mapping: source.mapping)
+            connection: connection, settings: settings, names: names, mapping: source.mapping)
     }
 
     /// Ends a source's work. The slot keeps the WAL that it needs while it is configured.

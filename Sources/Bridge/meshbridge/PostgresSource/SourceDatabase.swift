@@ -3,7 +3,7 @@
 import MeshBridgeCore
 
 /// A source's queries about its table, on a connection that other sources may use too.
-final class SourceDatabase {
+struct SourceDatabase {
     struct CurrentRow {
         let values: [ColumnValue]
         /// The transaction that changed the row last.
@@ -14,17 +14,7 @@ final class SourceDatabase {
     let connection: PostgresConnection
     let settings: PostgresSourceSettings
     let names: ReplicationNames
-    private let mapping: Mapping
-
-    init(
-        _ connection: PostgresConnection, settings: PostgresSourceSettings, names: ReplicationNames,
-        mapping: Mapping
-    ) {
-        self.connection = connection
-        self.settings = settings
-        self.names = names
-        self.mapping = mapping
-    }
+    let mapping: Mapping
 
     func requirements() throws -> SourceRequirements {
         let catalog: SourceCatalog = try connection.decode(
