@@ -43,7 +43,9 @@ struct Check: AsyncParsableCommand {
         }
         for sink in settings.sinks {
             let target = makeSink(sink, identity: identity)
-            results.append(await Self.passes("sink \(sink.name)") { try await target.check() })
+            var failures: [any Error] = []
+            do { try await target.check() } catch { failures.append(error) }
+            results.append(Self.report("sink \(sink.name)", failures))
         }
         results += await Self.check(settings.sources, identity: identity, mesh: session)
         if let failure = meshFailures.first {
@@ -82,11 +84,6 @@ struct Check: AsyncParsableCommand {
             results.append(report(name, failures))
         }
         return results
-    }
-
-    private static func passes(_ name: String, _ check: () async throws -> Void) async -> Bool {
-        do { try await check() } catch { return report(name, [error]) }
-        return report(name, [])
     }
 
     /// Prints the outcome, and returns whether it is a success.

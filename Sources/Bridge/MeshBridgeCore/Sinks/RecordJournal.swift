@@ -65,17 +65,12 @@ package struct RecordJournal: Sendable {
         return try writer.parts(for: update, of: progress).map { part in
             defer { count += 1 }
             let side = current.isMultiple(of: 2) ? "a" : "b"
-            return ("\(side)/\(String(count).leftPadded(to: 8))", Array(name.utf8) + part)
+            let zeros = String(repeating: "0", count: max(0, 8 - String(count).count))
+            return ("\(side)/\(zeros)\(count)", Array(name.utf8) + part)
         }
     }
 
     package mutating func finishWriting(succeeded: Bool) {
         if !succeeded { writer.restart() } else if isSnapshotPending { generation &+= 1 }
-    }
-}
-
-extension String {
-    func leftPadded(to width: Int) -> String {
-        String(repeating: "0", count: max(0, width - utf8.count)) + self
     }
 }

@@ -148,8 +148,7 @@ package struct Mapping: Sendable {
 
     /// Whether a row, which needs to contain only the `conditionFields`, should have a record.
     package func admits(row: [UInt8]) throws(BridgeError) -> Bool {
-        if filter == nil, deleteWhen == nil { return true }
-        return try admits(Self.parse(row: row, topic: ""))
+        try admits(Self.parse(row: row, topic: ""))
     }
 
     /// Whether the conditions let a message be written. Returns nil if there are no conditions,

@@ -148,8 +148,10 @@ actor DeadLetters<Payload: Codable & Sendable> {
     func supersede(_ records: [RecordAddress], before: DeadLetter? = nil) async throws {
         if index.entries.isEmpty { return }
         let letters = Set(records).flatMap { index.letters(about: $0) }
-        try await markSuperseded(
-            letters.filter { letter in before.map { letter.arrived(before: $0) } ?? true })
+            .filter { letter in before.map { letter.arrived(before: $0) } ?? true }
+        var entries = letters.filter { $0.superseded != true }.compactMap { index.entries[$0.id] }
+        for position in entries.indices { entries[position].letter.superseded = true }
+        try await update(entries)
     }
 
     /// Carries out operators' requests for one time slice, if a poll is due.
@@ -192,8 +194,7 @@ actor DeadLetters<Payload: Codable & Sendable> {
             entry.letter.reason = Self.truncate(reason)
             // A letter without a sequence number is ordered by `failedMs`, which must not change.
             if entry.letter.sequence != nil { entry.letter.failedMs = WallClock.milliseconds }
-            try await store.update([entry.letter])
-            index.insert(entry)
+            try await update([entry])
         }
         try await store.removeRequest(for: id, etag: request.etag)
     }
@@ -216,7 +217,9 @@ actor DeadLetters<Payload: Codable & Sendable> {
                 entry.letter = letter
                 index.insert(entry)
             } else {
-                try await insert(letter, payload: payload(of: letter))
+                let payload = try await payload(of: letter)
+                let storedMs = try await store.storedMs(of: letter) ?? letter.failedMs
+                insert(letter, payload: payload, storedMs: storedMs)
             }
         }
         monitor.setDeadLetters(letters.count)
@@ -265,21 +268,10 @@ actor DeadLetters<Payload: Codable & Sendable> {
         return mayReplay
     }
 
-    private func insert(_ letter: DeadLetter, payload: Payload?) async throws {
-        let storedMs = try await store.storedMs(of: letter) ?? letter.failedMs
-        insert(letter, payload: payload, storedMs: storedMs)
-    }
-
     private func insert(_ letter: DeadLetter, payload: Payload?, storedMs: UInt64) {
         let change: DeadLetterChange? = payload.flatMap(changeInPayload)
         index.insert(DeadLetterIndex.Entry(letter, storedMs: storedMs, change: change))
         appliedErasures = []
-    }
-
-    private func markSuperseded(_ letters: [DeadLetter]) async throws {
-        var entries = letters.filter { $0.superseded != true }.compactMap { index.entries[$0.id] }
-        for position in entries.indices { entries[position].letter.superseded = true }
-        try await update(entries)
     }
 
     private func update(_ entries: [DeadLetterIndex.Entry]) async throws {
