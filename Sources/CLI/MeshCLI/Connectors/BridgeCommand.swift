@@ -64,10 +64,6 @@ struct BridgeCommand: AsyncParsableCommand {
         @Argument(help: "BRIDGE/CONNECTOR, as 'meshctl bridge status' shows it.")
         var connector: String
 
-        func keys(at location: Location) async throws -> ConnectorKeys {
-            try await status(at: location).keys
-        }
-
         /// Fails for a connector that has never reported.
         func status(at location: Location) async throws -> ConnectorStatus {
             let all = try await location.statuses()
@@ -80,7 +76,7 @@ struct BridgeCommand: AsyncParsableCommand {
         }
     }
 
-    struct Pause: ConnectorRequestCommand {
+    struct Pause: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "pause", abstract: "Stop a connector from delivering until it is resumed.",
             discussion: """
@@ -93,12 +89,13 @@ struct BridgeCommand: AsyncParsableCommand {
         @OptionGroup var name: ConnectorName
         @OptionGroup var sender: RequestSender
 
-        func run(on status: ConnectorStatus) async throws {
+        func run() async throws {
+            let status: ConnectorStatus = try await name.status(at: sender.location)
             try await sender.send(.pause, to: status, done: "is paused")
         }
     }
 
-    struct Resume: ConnectorRequestCommand {
+    struct Resume: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "resume", abstract: "Let a paused connector continue.",
             discussion: """
@@ -111,12 +108,13 @@ struct BridgeCommand: AsyncParsableCommand {
         @OptionGroup var name: ConnectorName
         @OptionGroup var sender: RequestSender
 
-        func run(on status: ConnectorStatus) async throws {
+        func run() async throws {
+            let status: ConnectorStatus = try await name.status(at: sender.location)
             try await sender.send(.resume, to: status, done: "has resumed")
         }
     }
 
-    struct Skip: ConnectorRequestCommand {
+    struct Skip: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "skip",
             abstract: "Turn the event that blocks a connector into a dead letter.",
@@ -131,7 +129,8 @@ struct BridgeCommand: AsyncParsableCommand {
         @Argument(help: "Skip only if the blocking event has this id.") var id: String?
         @OptionGroup var sender: RequestSender
 
-        func run(on status: ConnectorStatus) async throws {
+        func run() async throws {
+            let status: ConnectorStatus = try await name.status(at: sender.location)
             guard let blocking = status.blocking, id == nil || id == blocking.id else {
                 throw Failure("\(status.name) is not blocked by \(id ?? "an event")", code: 4)
             }
@@ -140,7 +139,7 @@ struct BridgeCommand: AsyncParsableCommand {
         }
     }
 
-    struct Acknowledge: ConnectorRequestCommand {
+    struct Acknowledge: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "acknowledge", abstract: "Clear a gap from a connector's status.",
             discussion: """
@@ -153,7 +152,8 @@ struct BridgeCommand: AsyncParsableCommand {
         @OptionGroup var name: ConnectorName
         @OptionGroup var sender: RequestSender
 
-        func run(on status: ConnectorStatus) async throws {
+        func run() async throws {
+            let status: ConnectorStatus = try await name.status(at: sender.location)
             guard let gap = status.gap else {
                 return Console.line("\(status.name) has reported no gap")
             }
@@ -200,16 +200,15 @@ struct BridgeCommand: AsyncParsableCommand {
         @OptionGroup var location: Location
 
         func run() async throws {
-            let keys = try await name.keys(at: location)
+            let keys = try await name.status(at: location).keys
             if let id { return try await printPayload(id, keys: keys) }
-            try await output.show {
+            try await output.repeating {
                 let letters = try await location.deadLetters(keys)
                 try output.list(letters, json: ["dead_letters": letters], name: \.id) {
                     output.table(
                         ["ID", "FAILED", "SUBJECT", "REASON"],
                         letters.map { [$0.id, Console.date($0.failedMs), $0.subject, $0.reason] })
                 }
-                return .success
             }
         }
 
@@ -239,7 +238,7 @@ struct BridgeCommand: AsyncParsableCommand {
         }
 
         func request(_ action: DeadLetter.Request) async throws {
-            let keys = try await name.keys(at: location)
+            let keys = try await name.status(at: location).keys
             let known = try await location.deadLetters(keys).map(\.id)
             if let unknown = Set(ids).subtracting(known).first {
                 throw Failure("there is no dead letter '\(unknown)'", code: 4)
@@ -298,20 +297,5 @@ struct BridgeCommand: AsyncParsableCommand {
 extension BridgeCommand.Location {
     fileprivate func deadLetters(_ keys: ConnectorKeys) async throws -> [DeadLetter] {
         try await records(keys.deadLetters, as: DeadLetter.self).sorted { $0.arrived(before: $1) }
-    }
-}
-
-/// A command that sends a request to one connector.
-protocol ConnectorRequestCommand: AsyncParsableCommand {
-    var sender: BridgeCommand.RequestSender { get }
-    var name: BridgeCommand.ConnectorName { get }
-
-    /// - Parameter status: the connector's last report.
-    func run(on status: ConnectorStatus) async throws
-}
-
-extension ConnectorRequestCommand {
-    func run() async throws {
-        try await run(on: try await name.status(at: sender.location))
     }
 }

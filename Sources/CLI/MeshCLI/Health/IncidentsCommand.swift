@@ -14,11 +14,10 @@ struct IncidentsCommand: AsyncParsableCommand {
         @Option(sitesOr: "all") var site: SiteSelection
         @OptionGroup var connection: Connection
 
-        func client() throws -> NodeClient { try connection.client() }
-
         /// Returns the incidents with this ID, which several sites may share; all of them for nil.
         func incidents(withID id: String?) async throws -> [IncidentView] {
-            let all: [IncidentView] = try await client().incidents(site: site.name).incidents
+            let client: NodeClient = try connection.client()
+            let all: [IncidentView] = try await client.incidents(site: site.name).incidents
             if let id, !all.contains(where: { $0.id == id }) {
                 throw Problem(.notFound, "there is no incident '\(id)' (run: meshctl incidents)")
             }
@@ -65,11 +64,10 @@ struct IncidentsCommand: AsyncParsableCommand {
         @OptionGroup var selection: Selection
 
         func run() async throws {
-            try await output.show {
+            try await output.repeating {
                 for listed in try await selection.incidents(withID: id) {
-                    try show(try await selection.client().details(of: listed))
+                    try show(try await selection.connection.client().details(of: listed))
                 }
-                return .success
             }
         }
 
@@ -111,7 +109,7 @@ struct IncidentsCommand: AsyncParsableCommand {
             let open = try await selection.incidents(withID: id).filter { $0.acknowledged == nil }
             if open.isEmpty { Console.line("there is nothing to acknowledge") }
             for incident in open {
-                try await selection.client().acknowledge(incident)
+                try await selection.connection.client().acknowledge(incident)
                 Console.line("acknowledged \(incident.id) at \(incident.site)")
             }
         }

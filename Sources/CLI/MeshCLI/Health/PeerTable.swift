@@ -97,7 +97,9 @@ struct PeerTable {
     }
 
     private static func repaired(_ peer: PeerView) -> String {
-        peer.repaired.map { Console.behind($0, peer.repairedSeconds) } ?? "-"
+        guard let count = peer.repaired else { return "-" }
+        guard let seconds = peer.repairedSeconds, seconds >= 1 else { return "\(count)" }
+        return "\(count) (\(Console.age(seconds)) ago)"
     }
 
     private static func behind(_ peer: PeerView) -> String {

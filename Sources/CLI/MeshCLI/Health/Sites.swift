@@ -116,11 +116,4 @@ extension Console {
         let isEstimate: Bool = !responds || isOld || (count > 0 && seconds ?? 0 >= 1)
         return isEstimate ? "~\(count)" : "\(count)"
     }
-
-    /// Formats the number of records that a server lacks, with the age of that figure if known.
-    static func behind(_ count: UInt64?, _ seconds: Double?) -> String {
-        guard let count else { return "?" }
-        guard let seconds, seconds >= 1 else { return "\(count)" }
-        return "\(count) (\(age(seconds)) ago)"
-    }
 }

@@ -69,14 +69,13 @@ struct NamespaceCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client = try connection.client()
-            try await output.show {
+            try await output.repeating {
                 let view: NamespacesView = try await client.namespaces()
                 var sizes: [String: NamespaceSizes] = [:]
                 for name in Set(view.namespaces.map(\.name)) where output.isTable {
                     sizes[name] = try await NamespaceSizes(of: name, client)
                 }
                 try NamespaceCommand.show(view, sizes: sizes, output)
-                return .success
             }
         }
     }
@@ -121,18 +120,13 @@ struct NamespaceCommand: AsyncParsableCommand {
     ) throws {
         let current = view.namespaces.filter { $0.current != false }
         let header = ["NAMESPACE", "AUDIENCE", "WRITERS", "MERGE", "ACK"]
-        func row(_ policy: NamespaceView) -> [String] {
-            [policy.name, policy.audience, policy.writers, policy.merge, policy.ack ?? "local"]
-        }
-        func retain(_ policy: NamespaceView) -> String {
-            policy.dropped == true ? "dropped" : policy.retain ?? "forever"
-        }
         try output.list(view.namespaces, json: view, names: current.map(\.name)) {
             let isWide: Bool = output.output == .wide
             let rows: [[String]] = (isWide ? view.namespaces : current).map { policy in
-                var cells: [String] = row(policy)
+                var cells: [String] = [policy.name, policy.audience, policy.writers, policy.merge]
+                cells.append(policy.ack ?? "local")
                 if isWide { cells.append(policy.current == false ? "replaced" : "current") }
-                cells.append(retain(policy))
+                cells.append(policy.dropped == true ? "dropped" : policy.retain ?? "forever")
                 return cells + (sizes[policy.name]?.totals ?? [])
             }
             let policyHeader: [String] = isWide ? ["POLICY", "RETAIN"] : ["RETAIN"]

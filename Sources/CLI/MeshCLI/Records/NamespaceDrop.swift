@@ -32,7 +32,7 @@ struct NamespaceDrop: KeyedCommand {
         else {
             throw Failure("unknown namespace '\(name)' (run: meshctl namespace list)", code: 4)
         }
-        if known.retention == .dropped { return Console.report("'\(name)' is already dropped") }
+        if known.dropped == true { return Console.report("'\(name)' is already dropped") }
         let policy = NamespacePolicy(audience: audience, writers: .nobody, merge: merge)
         // A drop is final and keeps no option, so it replaces every earlier policy.
         let document = try keys.folder(for: connection).signPolicy(
@@ -58,12 +58,5 @@ struct NamespaceDrop: KeyedCommand {
             "records and tombstones of '\(name)': at least \(found.records); \($0)"
         }
             ?? "records and tombstones of '\(name)': \(found.records)"
-    }
-}
-
-extension NamespaceView {
-    var retention: Retention {
-        if dropped == true { return .dropped }
-        return retain.flatMap(RetentionPeriod.init).map(Retention.period) ?? .forever
     }
 }
