@@ -73,10 +73,7 @@ struct SessionCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client: NodeClient = try connection.client()
-            try await output.show {
-                try show(try await sessions(at: client))
-                return .success
-            }
+            try await output.repeating { try show(try await sessions(at: client)) }
         }
 
         private func sessions(at client: NodeClient) async throws -> SessionsView {

@@ -81,16 +81,13 @@ struct ContentList: AsyncParsableCommand {
     private static func row(
         _ release: ReleaseView, of channel: ChannelView, _ schedule: ChannelSchedule
     ) -> [String] {
-        var stage = "-"
-        if let stages = release.stages {
-            stage = "\(stages.count(where: \.isOpened))/\(stages.count)"
-        }
+        let stage: String? = release.stages.map { "\($0.count(where: \.isOpened))/\($0.count)" }
         let stored: String = release.isHere ? "yes" : "no"
         let activates: String = release.activateAt ?? "-"
         return [
             channel.channel, release.release, state(release, of: channel, schedule), stored,
             "\(release.files)", Console.size(release.bytes), release.audience,
-            Console.date(release.createdMs), activates, stage, release.message,
+            Console.date(release.createdMs), activates, stage ?? "-", release.message,
         ]
     }
 

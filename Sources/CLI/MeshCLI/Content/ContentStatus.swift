@@ -61,13 +61,9 @@ struct ContentStatus: AsyncParsableCommand {
     }
 
     private static func exitCode(_ view: ContentView) -> ExitCode {
-        var isBehind = false
-        for channel in view.channels {
-            for server in [channel.own] + channel.servers {
-                if server.phase == .failed { return ExitCode(3) }
-                if server.state != .current, server.state != .scheduled { isBehind = true }
-            }
-        }
+        let servers: [ServerContentView] = view.channels.flatMap { [$0.own] + $0.servers }
+        if servers.contains(where: { $0.phase == .failed }) { return ExitCode(3) }
+        let isBehind: Bool = servers.contains { $0.state != .current && $0.state != .scheduled }
         return isBehind ? ExitCode(2) : .success
     }
 

@@ -18,10 +18,6 @@ struct Prune: AsyncParsableCommand {
               meshctl content prune signage
             """)
 
-    private struct Summary: Encodable {
-        let channels: [PruneView]
-    }
-
     @Argument(help: "The channel. Default: all.") var channel: String?
     @Flag(help: "Show what would be removed without removing it.") var dryRun = false
     @Flag(help: "The same as -o json.") var json = false
@@ -43,8 +39,7 @@ struct Prune: AsyncParsableCommand {
             do {
                 views.append(try await client.pruneContent(view.channel, dryRun: dryRun))
             } catch let problem as Problem where problem.code == ErrorCode.unknownContent.rawValue {
-                var holder: NodeClient = client
-                holder.partition = view.own.site
+                let holder: NodeClient = client.selecting(shard: view.own.site)
                 Console.report("'\(view.channel)' is stored at shard \(view.own.site)")
                 do {
                     views.append(try await holder.pruneContent(view.channel, dryRun: dryRun))
@@ -58,8 +53,8 @@ struct Prune: AsyncParsableCommand {
     }
 
     private func show(_ views: [PruneView]) throws {
-        if json { return try Console.json(Summary(channels: views)) }
-        try output.list(views, json: Summary(channels: views), name: \.channel) { describe(views) }
+        if json { return try Console.json(["channels": views]) }
+        try output.list(views, json: ["channels": views], name: \.channel) { describe(views) }
     }
 
     private func describe(_ views: [PruneView]) {

@@ -20,7 +20,7 @@ struct DigestCommand: AsyncParsableCommand {
 
     func run() async throws {
         let client = try part.client(connection)
-        try await output.show {
+        try await output.repeating {
             let view = try await client.digest(scope)
             try output.list(view.digests, json: view, name: { "\($0.scope) \($0.root)" }) {
                 let rows = view.digests.map { digest in
@@ -33,7 +33,6 @@ struct DigestCommand: AsyncParsableCommand {
                 }
                 output.table(["SCOPE", "ROOT", "RECORDS", "AUTHORS", "FRONTIER"], rows)
             }
-            return .success
         }
     }
 }

@@ -63,11 +63,7 @@ struct Peers: AsyncParsableCommand {
                 ($0.state.rawValue, $0.site, $0.node) < ($1.state.rawValue, $1.site, $1.node)
             }
         case .behind:
-            peers.sort { lhs, rhs in
-                let lags = (lhs.behind ?? 0, rhs.behind ?? 0)
-                return lags.0 != lags.1
-                    ? lags.0 > lags.1 : (lhs.site, lhs.node) < (rhs.site, rhs.node)
-            }
+            peers.sort { ($1.behind ?? 0, $0.site, $0.node) < ($0.behind ?? 0, $1.site, $1.node) }
         }
     }
 

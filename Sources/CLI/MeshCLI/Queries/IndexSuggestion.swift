@@ -41,13 +41,9 @@ extension IndexCommand {
                     index = IndexAdvice.definition(
                         adding: missing, to: known, samples: samples ?? [])
                 }
-                var texts = index.texts
-                for path in try text.map(FieldPath.parse) where !texts.contains(path) {
-                    texts.append(path)
+                for path in try text.map(FieldPath.parse) where !index.texts.contains(path) {
+                    index = index.appending(IndexDefinition(fields: [], texts: [path]))
                 }
-                index = IndexDefinition(
-                    fields: index.fields, texts: texts, tokenizer: index.tokenizer,
-                    locale: index.locale)
             } catch { throw Failure(error.description) }
             if index != known { Console.line(IndexAdvice.command(index, of: namespace)) }
         }

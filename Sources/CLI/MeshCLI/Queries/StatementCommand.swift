@@ -65,14 +65,12 @@ struct StatementCommand: AsyncParsableCommand {
         @OptionGroup var connection: Connection
 
         func run() async throws {
-            let given = try values.map { value in
-                let sides = value.split(
-                    separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-                guard sides.count == 2 else {
+            let given: [(String, String)] = try values.map { value in
+                guard value.contains("=") else {
                     throw ValidationError(
                         "invalid parameter '\(value)'; expected NAME=VALUE, such as from=20261201")
                 }
-                return (String(sides[0]), String(sides[1]))
+                return QueryCommand.sides(of: value)
             }
             let client = try part.client(connection)
             try await output.show {

@@ -91,7 +91,7 @@ struct RightsCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client = RightsClient(try connection.client())
-            try await output.show {
+            try await output.repeating {
                 let view = try await client.holders(of: key, in: namespace, site: place.site)
                 try output.list(view.holders, json: view, name: \.server) {
                     let rows: [[String]] = view.holders.map { holder in
@@ -102,7 +102,6 @@ struct RightsCommand: AsyncParsableCommand {
                     Console.table(
                         ["SERVER", "RIGHTS", "REACHABLE"], rows, noHeaders: output.noHeaders)
                 }
-                return .success
             }
         }
     }

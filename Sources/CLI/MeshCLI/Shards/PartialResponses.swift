@@ -34,6 +34,12 @@ extension NodeClient {
         client.onWarning = nil
         return client
     }
+
+    func selecting(shard: String?) -> NodeClient {
+        var client: NodeClient = self
+        client.partition = shard
+        return client
+    }
 }
 
 /// The flag of a command that reads, and can be limited to one shard on purpose.
@@ -48,8 +54,6 @@ struct PartitionOption: ParsableArguments {
     }
 
     func client(_ connection: Connection) throws -> NodeClient {
-        var client: NodeClient = try connection.client()
-        client.partition = partition
-        return client
+        try connection.client().selecting(shard: partition)
     }
 }

@@ -37,12 +37,8 @@ struct PartitionClients {
             MissingRange(range: $0, partition: nil, reason: "uncovered")
         }
         views = view.partitions.sorted { $0.state != "filling" && $1.state == "filling" }
-        func selecting(_ partition: String) -> NodeClient {
-            var client: NodeClient = client
-            client.partition = partition
-            return client
-        }
-        (all, home) = (views.map { selecting($0.partition) }, selecting(status.site))
+        all = views.map { client.selecting(shard: $0.partition) }
+        home = client.selecting(shard: status.site)
     }
 
     /// Visits the shards that respond. A range's owner comes before those that are still copying
