@@ -301,10 +301,10 @@ public struct APIServer: Sendable {
             resources.pairings.serveCentre()
         }
         defer {
-            if audience == .operators { resources.pairings.remote.responder.servePairing(by: nil) }
-            for topic in [ShardForwarder.topic, StaleSiteMonitor.topic] where audience == .operators
-            {
-                node.shards.serve(topic, by: nil)
+            if audience == .operators {
+                resources.pairings.remote.responder.servePairing(by: nil)
+                node.shards.serve(ShardForwarder.topic, by: nil)
+                node.shards.serve(StaleSiteMonitor.topic, by: nil)
             }
         }
         var encryption: HTTPServer.Encryption?

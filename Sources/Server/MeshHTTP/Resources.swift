@@ -4,8 +4,8 @@ internal import Mesh
 internal import MeshHTTPServer
 internal import MeshTrust
 
-/// The resources of the API, one property each. A route's handler receives this value and calls
-/// its resource: `{ try $0.tokens.list($1) }`.
+/// The resources of the API. A route's handler receives this value and calls its resource,
+/// `{ try $0.tokens.list($1) }`, or the node's service if that is all it needs.
 final class Resources: Sendable {
     /// The routes of each resource, in the order of matching.
     static let routes: [[Route]] = [
@@ -16,10 +16,11 @@ final class Resources: Sendable {
         TokenResource.routes, EnrolmentResource.routes, ErasureResource.routes,
         FleetChangeResource.routes, RootResource.routes, RevocationResource.routes,
         ChannelResource.routes, ReleaseResource.routes, CallerResource.routes,
-        ActivityResource.routes, TLSResource.routes, RightsResource.routes, FileResource.routes,
-        ReleaseFilesResource.routes, ContentPassResource.routes, IncidentResource.routes,
-        StreamResource.routes, DiscardResource.routes, TurnResource.routes, LeaseResource.routes,
-        PairingResource.routes, InquiryResource.routes, BundleResource.routes,
+        ActivityResource.routes, TLSResource.routes, PublicCertificateResource.routes,
+        RightsResource.routes, FileResource.routes, ReleaseFilesResource.routes,
+        ContentPassResource.routes, IncidentResource.routes, StreamResource.routes,
+        DiscardResource.routes, TurnResource.routes, LeaseResource.routes, PairingResource.routes,
+        InquiryResource.routes, BundleResource.routes,
     ]
 
     private let node: MeshNode
@@ -108,8 +109,8 @@ final class Resources: Sendable {
     var sql: SQLResource {
         SQLResource(statements: node.queries.sql, directory: shards.directory, notices: notices)
     }
-    var schemas: SchemaResource { SchemaResource(service: node.records.schemas) }
-    var indexes: IndexResource { IndexResource(service: node.queries.indexes) }
+    var schemas: Schemas { node.records.schemas }
+    var indexes: Indexes { node.queries.indexes }
     var tokens: TokenResource { TokenResource(tokens: node.trust.tokens) }
     var pairings: PairingResource {
         PairingResource(
@@ -117,10 +118,10 @@ final class Resources: Sendable {
             activity: node.activity, configuration: configuration,
             sharedAddress: node.configuration.siteAddress)
     }
-    var enrolments: EnrolmentResource { EnrolmentResource(enrolments: node.trust.enrolments) }
-    var revocations: RevocationResource { RevocationResource(revocations: node.trust.revocations) }
-    var erasures: ErasureResource { ErasureResource(service: node.erasures) }
-    var fleetChanges: FleetChangeResource { FleetChangeResource(registry: node.trust.fleetChanges) }
+    var enrolments: EnrolmentService { node.trust.enrolments }
+    var revocations: RevocationRegistry { node.trust.revocations }
+    var erasures: ErasureService { node.erasures }
+    var fleetChanges: FleetRegistry { node.trust.fleetChanges }
     var root: RootResource { RootResource(root: node.trust.root) }
     var channels: ChannelResource {
         ChannelResource(content: node.content, fleet: fleet.service, shards: node.shards)

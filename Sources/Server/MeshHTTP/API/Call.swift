@@ -34,13 +34,15 @@ struct Call: Sendable {
         return try .unambiguous(bytes)
     }
 
-    func limit() throws -> Int? {
-        try request.parameter("limit").map { text throws in
-            guard let limit = Int(text), RecordReader.pageSizes.contains(limit) else {
-                throw Problem(.badLimit, "limit must be 1 to 1000, not '\(text)'")
-            }
-            return limit
-        }
+    func limit(in range: ClosedRange<Int> = RecordReader.pageSizes) throws -> Int? {
+        try integer("limit", in: range, code: .badLimit)
+    }
+
+    func integer(_ name: String, in range: ClosedRange<Int>, code: ErrorCode) throws -> Int? {
+        guard let text = request.parameter(name) else { return nil }
+        if let number = Int(text), range.contains(number) { return number }
+        throw Problem(
+            code, "\(name) must be \(range.lowerBound) to \(range.upperBound), not '\(text)'")
     }
 
     func flag(_ name: String, default fallback: Bool = true, code: ErrorCode) throws -> Bool {

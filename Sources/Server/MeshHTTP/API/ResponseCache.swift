@@ -59,12 +59,8 @@ final class ResponseCache: Sendable {
         to call: Call,
         build: @escaping @Sendable (FleetService) async throws -> Response
     ) async throws -> Response {
-        guard let text = call.request.parameter(Self.maxAge.name) else {
-            return try await build(service)
-        }
-        guard let seconds = Int(text), (0...Self.secondsMax).contains(seconds) else {
-            throw Problem(.badQuery, "max_age must be 0 to \(Self.secondsMax), not '\(text)'")
-        }
+        let maxAge = try call.integer(Self.maxAge.name, in: 0...Self.secondsMax, code: .badQuery)
+        guard let seconds = maxAge else { return try await build(service) }
         let key = call.request.path + (call.site.map { "?" + $0 } ?? "")
         let (entry, began) = round.withLock { round in
             var current =

@@ -23,8 +23,11 @@ extension FieldName {
 }
 
 extension Response {
-    static func plain(_ text: String, type: String = "text/plain") -> Response {
-        Response(status: .ok, headers: [.contentType: type], body: .bytes(ByteBuffer(string: text)))
+    static func plain(_ text: String, type: String = "text/plain", status: HTTPResponseStatus = .ok)
+        -> Response
+    {
+        Response(
+            status: status, headers: [.contentType: type], body: .bytes(ByteBuffer(string: text)))
     }
 
     static func binary(_ bytes: [UInt8], type: String = "application/octet-stream") -> Response {

@@ -60,9 +60,7 @@ struct ServerResource: Sendable {
     func readiness() async -> Response { Self.probe(failure: await control.unreadyReason()) }
 
     private static func probe(failure: String?) -> Response {
-        var response = Response.plain((failure ?? "ok") + "\n")
-        if failure != nil { response.status = .serviceUnavailable }
-        return response
+        .plain((failure ?? "ok") + "\n", status: failure == nil ? .ok : .serviceUnavailable)
     }
 }
 

@@ -63,11 +63,7 @@ final class PageOrigin: Sendable {
                 || headers.has(Self.serviceWorker)
         else { return nil }
         // A link may hold a token, which must not reach another program on that port.
-        if let closure {
-            var response: Response = .plain(closure + "\n")
-            response.status = .serviceUnavailable
-            return response
-        }
+        if let closure { return .plain(closure + "\n", status: .serviceUnavailable) }
         guard !hasLostHost(request),
             let origin: String = SiteOrigins(configuration: configuration).content(for: request)
         else {

@@ -7,31 +7,25 @@ internal import MeshTrust
 internal import NIOHTTP1
 
 /// `/v1/fleet-changes`: signed changes to groups, seeds and declarations.
-struct FleetChangeResource: Sendable {
-    let registry: FleetRegistry
-
-    func list() async throws -> Response { try .json(try await registry.overview()) }
-
-    func post(_ call: Call) async throws -> Response {
-        let isNew = try await registry.submit(try call.request.body(upTo: FleetChange.byteCountMax))
-        return try .json(FleetChangeStoredView(isNew: isNew), status: isNew ? .created : .ok)
-    }
-}
-
-extension FleetChangeResource {
+enum FleetChangeResource {
     static let routes: [Route] = [
         Route(
             .GET, "/v1/fleet-changes",
             summary: "List changes of groups, seeds and declarations, and their progress.",
             permission: .readsMeshNamespace, placement: .allShards { try await $0.fleetChanges() },
             responses: [.ok()],
-            handler: .task { api, _ in try await api.fleetChanges.list() }),
+            handler: .task { api, _ in try .json(try await api.fleetChanges.overview()) }),
         Route(
             .POST, "/v1/fleet-changes",
             summary: "Submit a signed change of groups, seeds or a declaration.",
             permission: .writesMeshNamespace, placement: .replicated,
             body: .binary(),
             responses: [.documentKnown, .documentAccepted()],
-            handler: .task { try await $0.fleetChanges.post($1) }),
+            handler: .task { api, call in
+                let document = try call.request.body(upTo: FleetChange.byteCountMax)
+                let isNew = try await api.fleetChanges.submit(document)
+                return try .json(
+                    FleetChangeStoredView(isNew: isNew), status: isNew ? .created : .ok)
+            }),
     ]
 }

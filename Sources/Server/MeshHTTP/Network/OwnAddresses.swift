@@ -35,8 +35,7 @@ struct OwnAddresses: Sendable {
 
     /// Whether other hosts can use an address, which rules out loopback and link-local IPv6.
     static func isReachable(_ address: String) -> Bool {
-        !ConnectionLimiter.isLoopback(address) && address != "localhost"
-            && !address.lowercased().hasPrefix("fe80:")
+        !SiteOrigins.isLoopback(address) && !address.lowercased().hasPrefix("fe80:")
     }
 
     func url(of host: String) -> String {

@@ -94,12 +94,7 @@ struct QueryResource: Sendable {
 
     private func respond(to query: Query, _ call: Call) async throws -> Response {
         if call.accepts("text/event-stream") { return try await follow(query, call) }
-        return try respond(with: try await queries.result(of: query, as: call.access), call)
-    }
-
-    private func respond(with result: (json: [UInt8], tag: String), _ call: Call) throws -> Response
-    {
-        let (json, tag) = result
+        let (json, tag) = try await queries.result(of: query, as: call.access)
         let headers: Fields = [.eTag: "\"\(tag)\"", .cacheControl: "no-cache"]
         if call.request.headers[.ifNoneMatch].flatMap({ TagList($0) })?.contains(tag) == true {
             return Response(status: .notModified, headers: headers)

@@ -33,21 +33,13 @@ struct BatchReader {
     /// Reads the batch again, because the key may follow the member that was refused.
     private static func key(ofWrite index: Int, in bytes: [UInt8]) throws -> [UInt8]? {
         var json = try StrictJSON(bytes)
-        func enter(member: String) throws -> Bool {
-            var members = try json.beginObject()
-            while let name = try json.nextMember(&members) {
-                if name == member { return true }
-                try json.skipValue()
-            }
-            return false
-        }
-        guard try enter(member: "writes") else { return nil }
+        guard try json.enter(member: "writes") else { return nil }
         var elements = try json.beginArray()
         for position in 0...index {
             guard try json.nextElement(&elements, atMost: index + 1) else { return nil }
             if position < index { try json.skipValue() }
         }
-        return try enter(member: "key") ? json.string() : nil
+        return try json.enter(member: "key") ? json.string() : nil
     }
 
     private mutating func batch() throws -> Batch {
@@ -209,5 +201,17 @@ struct BatchReader {
         case (_?, true):
             throw Problem(.badCondition, "it has both if_match and if_absent; remove one")
         }
+    }
+}
+
+extension StrictJSON {
+    /// Enters an object and stops at the value of a member. Returns false if there is none.
+    mutating func enter(member: String) throws -> Bool {
+        var members = try beginObject()
+        while let name = try nextMember(&members) {
+            if name == member { return true }
+            try skipValue()
+        }
+        return false
     }
 }

@@ -6,16 +6,7 @@ internal import MeshQuery
 internal import NIOHTTP1
 
 /// `/v1/schemas`: the JSON Schema that a namespace's values must match.
-struct SchemaResource: Sendable {
-    let service: Schemas
-
-    func get(_ call: Call) throws -> Response {
-        let document = try service.document(of: call.name, as: call.access)
-        return .binary(document, type: ValueSchema.contentType)
-    }
-}
-
-extension SchemaResource {
+enum SchemaResource {
     static let routes: [Route] = [
         Route(
             .GET, "/v1/schemas/\(.namespace)",
@@ -24,21 +15,22 @@ extension SchemaResource {
             responses: [
                 .status(200, "JSON Schema.", content: ["application/schema+json": .anyObject])
             ],
-            handler: .task { try $0.schemas.get($1) }),
+            handler: .task { api, call in
+                let document = try api.schemas.document(of: call.name, as: call.access)
+                return .binary(document, type: ValueSchema.contentType)
+            }),
         Route(
             .PUT, "/v1/schemas/\(.namespace)",
             summary: "Set the JSON Schema of a namespace.",
             permission: .adminSocket, placement: .replicated,
             body: .json(.anyObject),
             responses: [.done],
-            handler: .action {
-                try await $0.schemas.service.define($1.request.body, for: $1.name)
-            }),
+            handler: .action { try await $0.schemas.define($1.request.body, for: $1.name) }),
         Route(
             .DELETE, "/v1/schemas/\(.namespace)",
             summary: "Remove the JSON Schema of a namespace.",
             permission: .adminSocket, placement: .replicated,
             responses: [.done],
-            handler: .action { try await $0.schemas.service.remove(of: $1.name) }),
+            handler: .action { try await $0.schemas.remove(of: $1.name) }),
     ]
 }

@@ -14,7 +14,7 @@ struct ErasureMerger: Sendable {
     let gather: ScatterGather
 
     private var shards: ShardService { gather.forwarder.resources.shards }
-    private var erasures: ErasureService { gather.forwarder.resources.erasures.service }
+    private var erasures: ErasureService { gather.forwarder.resources.erasures }
 
     /// Collects the shards' items. An item about one site is taken only from that site's owner.
     private func items<View, Item>(

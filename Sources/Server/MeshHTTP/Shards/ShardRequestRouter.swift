@@ -70,7 +70,7 @@ struct ShardRequestRouter: Sendable {
             return .later { try await routeByServer(call, route.placement) }
         case .revocation: return .later { try await revoke(call) }
         case .erasure:
-            return forward(call, toOwnerOf: resources.erasures.service.site(of: call.request.body))
+            return forward(call, toOwnerOf: resources.erasures.site(of: call.request.body))
         case .allShards(let merge):
             return .later { try await ScatterGather.response(to: call, forwarder, merge: merge) }
         case .local, .selectedShard, .replicated, .feed: return nil
@@ -85,12 +85,7 @@ struct ShardRequestRouter: Sendable {
 
     static func site(inJSON body: [UInt8]) throws -> String? {
         var json = try StrictJSON(body)
-        var members = try json.beginObject()
-        while let name = try json.nextMember(&members) {
-            if name == "site" { return try json.text() }
-            try json.skipValue()
-        }
-        return nil
+        return try json.enter(member: "site") ? json.text() : nil
     }
 
     static func site(inScope text: String) -> String? {
@@ -174,7 +169,7 @@ struct ShardRequestRouter: Sendable {
     /// Sends a revocation to the revoked server's shard. The revocation refers to lists of the
     /// revoked server's commits, and that shard stores the lists.
     private func revoke(_ call: Call) async throws -> Response {
-        if let id = resources.revocations.revocations.subject(of: call.request.body),
+        if let id = resources.revocations.subject(of: call.request.body),
             // A revocation must take effect even if the shard cannot be found or reached. Ignore
             // such errors, and apply the revocation locally below.
             let server = try? await shards.directory.locate(id), !server.isCentral,

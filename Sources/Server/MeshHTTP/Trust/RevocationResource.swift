@@ -7,36 +7,14 @@ internal import MeshTrust
 internal import NIOHTTP1
 
 /// `/v1/revocations`: the signed documents that exclude a server from the mesh.
-struct RevocationResource: Sendable {
-    let revocations: RevocationRegistry
-
-    func list() throws -> Response { try .json(try revocations.all()) }
-
-    func post(_ call: Call) async throws -> Response {
-        let document = try call.request.body(upTo: Revocation.byteCountMax)
-        let isNew = try await revocations.apply(document)
-        return try .json(RevokedView(isNew: isNew), status: isNew ? .created : .ok)
-    }
-
-    func plan(_ server: Certificate, _ call: Call, peers: [PeerView]) throws -> Response {
-        let since = try call.request.parameter("since").map { text throws in
-            guard let time = UInt64(text) else {
-                throw Problem(.badSince, "since must be milliseconds since 1970, not '\(text)'")
-            }
-            return time
-        }
-        return try .json(try revocations.plan(for: server, among: peers, since: since))
-    }
-}
-
-extension RevocationResource {
+enum RevocationResource {
     static let routes: [Route] = [
         Route(
             .GET, "/v1/revocations",
             summary: "List revocations.",
             permission: .reads(Revocation.namespace), placement: .replicated,
             responses: [.ok()],
-            handler: .task { api, _ in try api.revocations.list() }),
+            handler: .task { api, _ in try .json(try api.revocations.all()) }),
         Route(
             .GET, "/v1/revocations/\(rest: .server)",
             summary: "Preview which writes a revocation of a server would keep.",
@@ -47,9 +25,16 @@ extension RevocationResource {
             ],
             responses: [.ok()],
             handler: .task { api, call in
-                try api.revocations.plan(
-                    try await api.fleet.server(call), call,
-                    peers: try await api.fleet.service.peers().peers)
+                let server: Certificate = try await api.fleet.server(call)
+                let peers: [PeerView] = try await api.fleet.service.peers().peers
+                let since = try call.request.parameter("since").map { text throws in
+                    guard let time = UInt64(text) else {
+                        throw Problem(
+                            .badSince, "since must be milliseconds since 1970, not '\(text)'")
+                    }
+                    return time
+                }
+                return try .json(try api.revocations.plan(for: server, among: peers, since: since))
             }),
         Route(
             .POST, "/v1/revocations",
@@ -57,6 +42,10 @@ extension RevocationResource {
             permission: .writes(Revocation.namespace), placement: .revocation,
             body: .binary(),
             responses: [.documentKnown, .documentAccepted()],
-            handler: .task { try await $0.revocations.post($1) }),
+            handler: .task { api, call in
+                let document = try call.request.body(upTo: Revocation.byteCountMax)
+                let isNew = try await api.revocations.apply(document)
+                return try .json(RevokedView(isNew: isNew), status: isNew ? .created : .ok)
+            }),
     ]
 }

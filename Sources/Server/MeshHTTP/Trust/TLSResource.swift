@@ -14,10 +14,7 @@ struct TLSResource: Sendable {
     let directory: TLSDirectory
 
     func list(_ call: Call) async throws -> Response {
-        let text: String = call.request.parameter("limit") ?? "\(Self.sitesMax)"
-        guard let limit = Int(text), (1...Self.sitesMax).contains(limit) else {
-            throw Problem(.badLimit, "limit must be 1 to \(Self.sitesMax), not '\(text)'")
-        }
+        let limit: Int = try call.limit(in: 1...Self.sitesMax) ?? Self.sitesMax
         var view = try await directory.page(after: call.request.parameter("after"), limit: limit)
         view.sites = try view.sites.map(addingRenewals)
         return try .json(view)
@@ -59,9 +56,7 @@ struct TLSResource: Sendable {
 }
 
 extension TLSResource {
-    static let routes: [Route] = renewalRoutes + PublicCertificateResource.routes
-
-    private static let renewalRoutes: [Route] = [
+    static let routes: [Route] = [
         Route(
             .GET, "/v1/tls-certificates",
             summary: "List the servers' TLS certificates and their renewals, by site.",

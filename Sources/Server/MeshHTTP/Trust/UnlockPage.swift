@@ -95,8 +95,7 @@ enum UnlockPage {
             \(body)
             </html>
             """
-        var response: Response = .plain(html, type: "text/html; charset=utf-8")
-        response.status = status
+        var response: Response = .plain(html, type: "text/html; charset=utf-8", status: status)
         response.headers[.contentSecurityPolicy] =
             "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; frame-ancestors 'none'"
         return response
