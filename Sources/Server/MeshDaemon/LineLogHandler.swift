@@ -29,14 +29,6 @@ struct LineLogHandler: LogHandler {
     let journal: Journal?
     let stored: ProcessLog
 
-    init(_ levels: LogLevels, isJSON: Bool, journal: Journal?, stored: ProcessLog) {
-        logLevel = levels.lowest
-        self.levels = levels
-        self.isJSON = isJSON
-        self.journal = journal
-        self.stored = stored
-    }
-
     subscript(metadataKey key: String) -> Logger.Metadata.Value? {
         get { metadata[key] }
         set { metadata[key] = newValue }

@@ -35,7 +35,9 @@ struct ServerProcess {
     func run(ready: @escaping @Sendable () -> Void = {}) async throws {
         let (levels, isJSON, journal) = (settings.logLevels, settings.isJSONLog, Journal())
         LoggingSystem.bootstrap { _ in
-            LineLogHandler(levels, isJSON: isJSON, journal: journal, stored: log)
+            LineLogHandler(
+                logLevel: levels.lowest, levels: levels, isJSON: isJSON, journal: journal,
+                stored: log)
         }
         defer { LogWriter.flush() }
         raiseFileLimit()
