@@ -137,7 +137,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
         case .head(let head):
             (hasHead, staysOpen) = (true, head.isKeepAlive)
             let fields = head.headers.map { (name: $0.name, value: $0.value) }
-            exchange.parts.yield(.head(status: Int(head.status.code), headers: fields))
+            exchange.parts.yield(.head(APIResponse(status: Int(head.status.code), headers: fields)))
         case .body(let buffer):
             exchange.parts.yield(.bytes(Array(buffer.readableBytesView)))
             exchange.throttle.didReceive(buffer.readableBytes)

@@ -23,9 +23,9 @@ public struct FileClient: Sendable {
         _ namespace: String, _ key: String, body: [UInt8], contentType: String,
         options: NodeClient.WriteOptions = NodeClient.WriteOptions()
     ) async throws -> WriteView {
-        try await node.write(
-            "PUT", APICall.target(namespace, key, site: options.site, under: "files"), body: body,
-            type: contentType, options: options)
+        let path: String = APICall.target(namespace, key, site: options.site, under: "files")
+        let call = APICall("PUT", path, type: contentType, body: body)
+        return try await node.write(call, options: options)
     }
 
     /// Passes a file to `receive` piece by piece, and returns its media type.
@@ -48,10 +48,8 @@ public struct FileClient: Sendable {
         _ namespace: String, _ key: String, from path: String, contentType: String,
         options: NodeClient.WriteOptions = NodeClient.WriteOptions()
     ) async throws -> WriteView {
-        var call = APICall(
-            method: "PUT",
-            path: APICall.target(namespace, key, site: options.site, under: "files"),
-            headers: [("Content-Type", contentType)])
+        let target: String = APICall.target(namespace, key, site: options.site, under: "files")
+        var call = APICall("PUT", target, type: contentType)
         call.upload = try FileUpload(path: path)
         return try await node.write(call, options: options)
     }

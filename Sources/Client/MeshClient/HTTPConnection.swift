@@ -15,7 +15,7 @@ internal import NIOPosix
 struct APIResponse: Sendable {
     let status: Int
     let headers: [(name: String, value: String)]
-    let body: [UInt8]
+    var body: [UInt8] = []
 
     func header(_ name: String) -> String? {
         headers.first { $0.name.lowercased() == name.lowercased() }?.value
@@ -53,17 +53,24 @@ extension APICall {
         return path + Path.site(site)
     }
 
+    init(_ method: String, _ path: String, type: String, body: [UInt8] = []) {
+        self.init(method: method, path: path, headers: [("Content-Type", type)], body: body)
+    }
+
     init(_ method: String, _ path: String, json body: [UInt8], accept: String? = nil) {
-        self.init(
-            method: method, path: path, headers: [("Content-Type", "application/json")], body: body)
+        self.init(method, path, type: "application/json", body: body)
         if let accept { headers.append(("Accept", accept)) }
+    }
+
+    init(_ method: String, _ path: String, encoding value: some Encodable) throws {
+        self.init(method, path, json: Array(try MeshJSON.encode(value)))
     }
 }
 
 /// Sends requests to one endpoint, each on a pooled or a new connection.
 struct HTTPConnection: Sendable {
     enum Part: Sendable {
-        case head(status: Int, headers: [(name: String, value: String)])
+        case head(APIResponse)
         case bytes([UInt8])
     }
 
@@ -102,9 +109,7 @@ struct HTTPConnection: Sendable {
             try await open(exchange)
             var iterator = parts.makeAsyncIterator()
             parts.first = try await iterator.next(isolation: #isolation)
-            guard case .head(let status, let headers) = parts.first,
-                try await waitToRetry(
-                    APIResponse(status: status, headers: headers, body: []), &waited)
+            guard case .head(let head) = parts.first, try await waitToRetry(head, &waited)
             else { return parts }
         }
     }
@@ -113,19 +118,16 @@ struct HTTPConnection: Sendable {
     func download(_ call: APICall, expecting status: Int = 200, receive: ([UInt8]) throws -> Void)
         async throws -> APIResponse
     {
-        var (head, problem) = (APIResponse(status: 0, headers: [], body: []), [UInt8]())
+        var response = APIResponse(status: 0, headers: [])
         for try await part in try await parts(call) {
             switch part {
-            case .head(let code, let headers):
-                head = APIResponse(status: code, headers: headers, body: [])
-            case .bytes(let bytes) where head.status == status: try receive(bytes)
-            case .bytes(let bytes): if problem.count < 1 << 20 { problem += bytes }
+            case .head(let head): response = head
+            case .bytes(let bytes) where response.status == status: try receive(bytes)
+            case .bytes(let bytes): if response.body.count < 1 << 20 { response.body += bytes }
             }
         }
-        guard head.status == status else {
-            throw APIResponse(status: head.status, headers: [], body: problem).problem
-        }
-        return head
+        guard response.status == status else { throw response.problem }
+        return response
     }
 
     /// Waits for as long as a 429 response asks, within the timeout. The server has not processed
@@ -229,24 +231,22 @@ struct HTTPConnection: Sendable {
     }
 
     private func collect(_ parts: ResponseParts) async throws -> APIResponse {
-        var status = 0
-        var headers: [(name: String, value: String)] = []
-        var body: [UInt8] = []
+        var response = APIResponse(status: 0, headers: [])
         for try await part in parts {
             switch part {
-            case .head(let code, let fields): (status, headers) = (code, fields)
+            case .head(let head): response = head
             case .bytes(let bytes):
-                body += bytes
-                guard body.count <= Self.responseBytesMax else {
+                response.body += bytes
+                guard response.body.count <= Self.responseBytesMax else {
                     throw ClientError.unexpected(
                         "the response exceeds \(Self.responseBytesMax) bytes")
                 }
             }
         }
-        guard status != 0 else {
+        guard response.status != 0 else {
             throw ClientError.unreachable("the connection closed before the response was complete")
         }
-        return APIResponse(status: status, headers: headers, body: body)
+        return response
     }
 }
 

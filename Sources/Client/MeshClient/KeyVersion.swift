@@ -8,13 +8,12 @@ package enum KeyVersion {
     ) async throws -> String? {
         let call = APICall(path: APICall.target(namespace, key, site: site))
         let response: ResponseParts = try await client.connection.parts(call)
-        guard case .head(let status, let headers) = response.first else {
+        guard case .head(let head) = response.first else {
             throw ClientError.unreachable("the server sent no response")
         }
-        guard status == 200 || status == 404 else {
-            throw ClientError.unexpected("reading a key returned the status \(status)")
+        guard head.status == 200 || head.status == 404 else {
+            throw ClientError.unexpected("reading a key returned the status \(head.status)")
         }
-        let head = APIResponse(status: status, headers: headers, body: [])
         return head.header("ETag")?.unquoted
     }
 }

@@ -2,17 +2,10 @@
 
 package import MeshAPI
 
-#if canImport(FoundationEssentials)
-    internal import FoundationEssentials
-#else
-    internal import Foundation
-#endif
-
 /// The sessions of phones that are paired with a server's console, and the upkeep of tokens.
 extension NodeClient {
     package func pair(_ request: PairingRequest, site: String?) async throws -> PairingView {
-        try await send(
-            "POST", "/v1/pairings" + Path.site(site), body: Array(try MeshJSON.encode(request)))
+        try await send(APICall("POST", "/v1/pairings" + Path.site(site), encoding: request))
     }
 
     package func sessions(site: String?) async throws -> SessionsView {
@@ -30,7 +23,6 @@ extension NodeClient {
 
     package func amendToken(_ name: String, _ change: TokenChange, site: String?) async throws {
         let path: String = "/v1/tokens/\(Path.escape(name))" + Path.site(site)
-        let body: [UInt8] = Array(try MeshJSON.encode(change))
-        _ = try await connection.perform(APICall("PATCH", path, json: body))
+        _ = try await connection.perform(APICall("PATCH", path, encoding: change))
     }
 }

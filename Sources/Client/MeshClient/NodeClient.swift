@@ -140,7 +140,7 @@ public struct NodeClient: Sendable {
         let query: String = "wait=\(waitSeconds)s" + (peers.isEmpty ? "" : "&peers=\(names)")
         var call = APICall(method: "POST", path: "/v1/sync?\(query)")
         call.wait = .seconds(waitSeconds)
-        return try Self.decode(try await connection.perform(call))
+        return try await send(call)
     }
 
     /// The namespaces known to the node.
@@ -153,7 +153,7 @@ public struct NodeClient: Sendable {
 
     /// Submits a signed namespace policy. The node must be central.
     public func define(_ namespace: String, _ document: [UInt8]) async throws -> NamespaceView {
-        try await send("PUT", "/v1/namespaces/\(Path.escape(namespace))", body: document)
+        try await send(APICall("PUT", "/v1/namespaces/\(Path.escape(namespace))", json: document))
     }
 
     /// The access tokens of a site, by default the node's own.
@@ -163,8 +163,7 @@ public struct NodeClient: Sendable {
 
     /// Creates a token. Only this response contains its secret.
     public func makeToken(_ token: TokenView, site: String? = nil) async throws -> TokenView {
-        let body = Array(try MeshJSON.encode(token))
-        return try await send("POST", "/v1/tokens" + Path.site(site), body: body)
+        try await send(APICall("POST", "/v1/tokens" + Path.site(site), encoding: token))
     }
 
     /// Revokes a token on all servers of the site.
@@ -271,8 +270,7 @@ public struct NodeClient: Sendable {
         let body = Definition(
             fields: index.fields, text: index.text, parts: index.parts, locale: index.locale)
         return try await send(
-            "PUT", "/v1/indexes/\(Path.escape(index.namespace))",
-            body: Array(try MeshJSON.encode(body)))
+            APICall("PUT", "/v1/indexes/\(Path.escape(index.namespace))", encoding: body))
     }
 
     /// Removes a namespace's index.
@@ -333,7 +331,7 @@ public struct NodeClient: Sendable {
     // MARK: Plumbing
 
     func get<T: Decodable>(_ path: String) async throws -> T {
-        try Self.decode(try await connection.perform(APICall(path: path)))
+        try await send(APICall(path: path))
     }
 
     func body(at path: String) async throws -> [UInt8] {
@@ -341,15 +339,15 @@ public struct NodeClient: Sendable {
     }
 
     func post<T: Decodable>(_ path: String) async throws -> T {
-        try Self.decode(try await connection.perform(APICall(method: "POST", path: path)))
+        try await send(APICall(method: "POST", path: path))
     }
 
     func delete(_ path: String) async throws {
         _ = try await connection.perform(APICall(method: "DELETE", path: path))
     }
 
-    func send<T: Decodable>(_ method: String, _ path: String, body: [UInt8]) async throws -> T {
-        try Self.decode(try await connection.perform(APICall(method, path, json: body)))
+    func send<T: Decodable>(_ call: APICall) async throws -> T {
+        try Self.decode(try await connection.perform(call))
     }
 
     static func decode<T: Decodable>(_ response: APIResponse) throws -> T {

@@ -26,7 +26,7 @@ extension NodeClient {
     ///
     /// - Parameter body: the length-prefixed signed release, then the manifest.
     public func beginPublication(_ body: [UInt8]) async throws -> PublicationView {
-        try await post("/v1/content/begin", body)
+        try await submit(body, "POST", to: "/v1/content/begin")
     }
 
     /// Uploads the concatenated chunks at these indexes of the manifest.
@@ -35,7 +35,7 @@ extension NodeClient {
     {
         let list = indexes.map { "\($0.lowerBound)-\($0.upperBound)" }.joined(separator: ".")
         let path = "/v1/content/chunks/\(manifest)?places=\(list)"
-        var call: APICall = octets(path, bytes)
+        var call = APICall("POST", path, type: "application/octet-stream", body: bytes)
         call.isRepeatable = true
         _ = try await connection.perform(call)
     }
@@ -49,24 +49,25 @@ extension NodeClient {
 
     /// Completes a publication, which starts the release's distribution.
     public func commitPublication(_ signed: [UInt8]) async throws -> PublishedView {
-        try await post("/v1/content/commit", signed)
+        try await submit(signed, "POST", to: "/v1/content/commit")
     }
 
     /// Restores the previous release with a rollback signed in advance. Needs the admin socket.
     public func rollBack(_ channel: String) async throws -> PublishedView {
-        try await post("/v1/content/rollback/\(Path.escape(channel))", [])
+        try await submit([], "POST", to: "/v1/content/rollback/\(Path.escape(channel))")
     }
 
     /// Checks the files that the node serves in a channel for corruption. Needs the admin socket.
     public func verifyContent(_ channel: String) async throws -> VerifyView {
-        try await post("/v1/content/verify/\(Path.escape(channel))", [])
+        try await submit([], "POST", to: "/v1/content/verify/\(Path.escape(channel))")
     }
 
     /// Removes a channel's old releases from disk. Needs the admin socket or `_operator:w`.
     ///
     /// - Parameter dryRun: whether only to list them.
     public func pruneContent(_ channel: String, dryRun: Bool = false) async throws -> PruneView {
-        try await post("/v1/content/prune/\(Path.escape(channel))?dry_run=\(dryRun)", [])
+        let path: String = "/v1/content/prune/\(Path.escape(channel))?dry_run=\(dryRun)"
+        return try await submit([], "POST", to: path)
     }
 
     private func document(_ path: String) async throws -> [UInt8]? {
@@ -75,15 +76,5 @@ extension NodeClient {
         } catch let problem as Problem where problem.status == 404 {
             return nil
         }
-    }
-
-    private func octets(_ path: String, _ body: [UInt8]) -> APICall {
-        APICall(
-            method: "POST", path: path, headers: [("Content-Type", "application/octet-stream")],
-            body: body)
-    }
-
-    private func post<T: Decodable>(_ path: String, _ body: [UInt8]) async throws -> T {
-        try Self.decode(try await connection.perform(octets(path, body)))
     }
 }

@@ -23,15 +23,12 @@ extension NodeClient {
     }
 
     package func restart(_ server: String) async throws {
-        _ = try await perform(posting: "/v1/restarts/\(Path.escape(server))")
+        let path: String = "/v1/restarts/\(Path.escape(server))"
+        _ = try await connection.perform(APICall(method: "POST", path: path))
     }
 
     package func dismiss(_ server: String, signature: String) async throws {
-        _ = try await perform(
-            posting: "/v1/departures/\(Path.escape(server))?signature=\(signature)")
-    }
-
-    private func perform(posting path: String) async throws -> APIResponse {
-        try await connection.perform(APICall(method: "POST", path: path))
+        let path: String = "/v1/departures/\(Path.escape(server))?signature=\(signature)"
+        _ = try await connection.perform(APICall(method: "POST", path: path))
     }
 }

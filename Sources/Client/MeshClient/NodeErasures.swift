@@ -2,16 +2,10 @@
 
 public import MeshAPI
 
-#if canImport(FoundationEssentials)
-    internal import FoundationEssentials
-#else
-    internal import Foundation
-#endif
-
 extension NodeClient {
     /// Finds what an erasure would remove. Needs the admin socket of a central server.
     public func previewErasure(of selection: ErasureSelection) async throws -> ErasurePreview {
-        try await send("POST", "/v1/erasure-previews", body: Array(try MeshJSON.encode(selection)))
+        try await send(APICall("POST", "/v1/erasure-previews", encoding: selection))
     }
 
     /// Submits a signed erasure.

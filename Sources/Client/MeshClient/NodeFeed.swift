@@ -22,7 +22,7 @@ extension NodeClient {
     public func backlog(_ request: FeedRequest) async throws -> FeedBacklog {
         let body = Array(try JSONEncoder().encode(request))
         let call = APICall("POST", "/v1/changes/backlog", json: body, accept: "application/json")
-        return try Self.decode(try await connection.perform(call))
+        return try await send(call)
     }
 }
 

@@ -2,17 +2,11 @@
 
 package import MeshAPI
 
-#if canImport(FoundationEssentials)
-    internal import FoundationEssentials
-#else
-    internal import Foundation
-#endif
-
 /// The single requests of a service that runs once per site. They need the grant `_leases:w`.
 extension NodeClient {
     /// Claims or renews a lease. Repeat this every 500 ms.
     package func renewLease(_ name: String, _ request: LeaseRequest) async throws -> LeaseState {
-        try await send("POST", Self.leasePath(name), body: Array(try MeshJSON.encode(request)))
+        try await send(APICall("POST", Self.leasePath(name), encoding: request))
     }
 
     /// Ends an instance's lease, or withdraws its claim.
@@ -22,10 +16,9 @@ extension NodeClient {
 
     /// Renews a lease, reports the previous event, and waits up to a second for the next.
     package func nextEvent(_ name: String, _ request: EventRequest) async throws -> EventResponse {
-        let body = Array(try MeshJSON.encode(request))
-        var call = APICall("POST", Self.leasePath(name) + "/events", json: body)
+        var call = try APICall("POST", Self.leasePath(name) + "/events", encoding: request)
         call.wait = .seconds(1)
-        return try Self.decode(try await connection.perform(call))
+        return try await send(call)
     }
 
     /// Lists the leases of this server's site, or at the centre those of another.

@@ -25,7 +25,8 @@ extension NodeClient {
             let parameters: [String]
         }
         let body = Definition(sql: statement.sql, parameters: statement.parameters)
-        try await put("/v1/statements/\(Path.escape(statement.name))", try MeshJSON.encode(body))
+        let path: String = "/v1/statements/\(Path.escape(statement.name))"
+        _ = try await connection.perform(APICall("PUT", path, encoding: body))
     }
 
     /// Removes a saved statement.
@@ -40,15 +41,12 @@ extension NodeClient {
 
     /// Sets a namespace's JSON Schema. The node must be central.
     public func define(schema: [UInt8], of namespace: String) async throws {
-        try await put("/v1/schemas/\(Path.escape(namespace))", schema)
+        let path: String = "/v1/schemas/\(Path.escape(namespace))"
+        _ = try await connection.perform(APICall("PUT", path, json: schema))
     }
 
     /// Removes a namespace's schema.
     public func removeSchema(of namespace: String) async throws {
         try await delete("/v1/schemas/\(Path.escape(namespace))")
-    }
-
-    private func put(_ path: String, _ body: some Sequence<UInt8>) async throws {
-        _ = try await connection.perform(APICall("PUT", path, json: Array(body)))
     }
 }

@@ -2,12 +2,6 @@
 
 public import MeshAPI
 
-#if canImport(FoundationEssentials)
-    internal import FoundationEssentials
-#else
-    internal import Foundation
-#endif
-
 /// Certificates, approvals, revocations and key rotation.
 extension NodeClient {
     /// Every revocation that the node holds.
@@ -66,8 +60,7 @@ extension NodeClient {
 
     /// Gives a code to the locked server, which then starts.
     package func unlock(code: String) async throws -> LockView {
-        let body = Array(try MeshJSON.encode(UnlockCodeBody(code: code)))
-        return try await send("POST", "/v1/lock", body: body)
+        try await send(APICall("POST", "/v1/lock", encoding: UnlockCodeBody(code: code)))
     }
 
     package func tlsCertificates(after site: String?) async throws -> TLSCertificatesView {
@@ -77,9 +70,8 @@ extension NodeClient {
 
     /// Stores a renewal, which then replicates to the site. Needs the admin socket.
     package func submit(_ renewal: TLSRenewalView, site: String) async throws {
-        let body = Array(try MeshJSON.encode(renewal))
-        let call = APICall("POST", "/v1/tls-renewals?site=\(Path.escape(site))", json: body)
-        _ = try await connection.perform(call)
+        let path: String = "/v1/tls-renewals?site=\(Path.escape(site))"
+        _ = try await connection.perform(APICall("POST", path, encoding: renewal))
     }
 
     package func publicCertificate(site: String) async throws -> PublicCertificateView {
@@ -92,7 +84,7 @@ extension NodeClient {
     {
         let path: String = "/v1/public-certificate?site=\(Path.escape(site))"
         var call = APICall(method: "DELETE", path: path)
-        if let request { call = APICall("PUT", path, json: Array(try MeshJSON.encode(request))) }
+        if let request { call = try APICall("PUT", path, encoding: request) }
         _ = try await connection.perform(call)
     }
 
@@ -119,7 +111,6 @@ extension NodeClient {
         _ document: [UInt8], _ method: String, to path: String, with extra: [(String, String)] = []
     ) async throws -> View {
         let fields: [(String, String)] = extra + [("Content-Type", "application/octet-stream")]
-        let call = APICall(method: method, path: path, headers: fields, body: document)
-        return try Self.decode(try await connection.perform(call))
+        return try await send(APICall(method: method, path: path, headers: fields, body: document))
     }
 }

@@ -2,16 +2,10 @@
 
 package import MeshAPI
 
-#if canImport(FoundationEssentials)
-    internal import FoundationEssentials
-#else
-    internal import Foundation
-#endif
-
 /// The requests of a host's installer of upgrades. They need the admin socket.
 extension NodeClient {
     package func checkIn(_ report: UpgradeReport) async throws -> UpgradeOffer {
-        try await send("POST", "/v1/upgrade", body: Array(try MeshJSON.encode(report)))
+        try await send(APICall("POST", "/v1/upgrade", encoding: report))
     }
 
     /// Repeat this every few seconds until the turn is granted.

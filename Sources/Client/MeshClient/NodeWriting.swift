@@ -52,9 +52,9 @@ extension NodeClient {
         _ namespace: String, _ key: String, body: [UInt8], contentType: String,
         options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
-        try await write(
-            "PUT", APICall.target(namespace, key, site: options.site), body: body,
-            type: contentType, options: options)
+        let path: String = APICall.target(namespace, key, site: options.site)
+        let call = APICall("PUT", path, type: contentType, body: body)
+        return try await write(call, options: options)
     }
 
     /// Writes a value as JSON.
@@ -74,9 +74,8 @@ extension NodeClient {
     public func delete(
         _ namespace: String, _ key: String, options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
-        try await write(
-            "DELETE", APICall.target(namespace, key, site: options.site), body: [], type: nil,
-            options: options)
+        let path: String = APICall.target(namespace, key, site: options.site)
+        return try await write(APICall(method: "DELETE", path: path), options: options)
     }
 
     /// Adds to a counter. It generates an idempotency key if the options have none.
@@ -95,9 +94,7 @@ extension NodeClient {
         let path: String = APICall.target(namespace, key + "/increment", site: options.site)
         let body = Increment(
             by: amount, floor: hasFloor ? 0 : nil, holder: options.holder, rights: options.rights)
-        return try await write(
-            "POST", path, body: Array(try MeshJSON.encode(body)), type: "application/json",
-            options: options)
+        return try await write(APICall("POST", path, encoding: body), options: options)
     }
 
     /// Applies a JSON merge patch to an object.
@@ -105,17 +102,8 @@ extension NodeClient {
         _ namespace: String, _ key: String, patch: [UInt8],
         options: WriteOptions = WriteOptions()
     ) async throws -> WriteView {
-        try await write(
-            "PATCH", APICall.target(namespace, key, site: options.site), body: patch,
-            type: "application/merge-patch+json", options: options)
-    }
-
-    func write(
-        _ method: String, _ path: String, body: [UInt8], type: String?,
-        options: WriteOptions
-    ) async throws -> WriteView {
-        var call = APICall(method: method, path: path, body: body)
-        if let type { call.headers.append(("Content-Type", type)) }
+        let path: String = APICall.target(namespace, key, site: options.site)
+        let call = APICall("PATCH", path, type: "application/merge-patch+json", body: patch)
         return try await write(call, options: options)
     }
 
@@ -139,9 +127,8 @@ extension NodeClient {
 
     /// Writes a batch atomically. Conditions belong to its writes, not to `options`.
     public func batch(_ batch: BatchRequest, options: WriteOptions) async throws -> WriteView {
-        try await write(
-            "POST", "/v1/batch" + Path.site(options.site),
-            body: try batch.encoded(), type: "application/json", options: options)
+        let call = APICall("POST", "/v1/batch" + Path.site(options.site), json: try batch.encoded())
+        return try await write(call, options: options)
     }
 
     /// Writes a batch that is already encoded. It returns once that is durable, without results.

@@ -2,12 +2,6 @@
 
 public import MeshAPI
 
-#if canImport(FoundationEssentials)
-    internal import FoundationEssentials
-#else
-    internal import Foundation
-#endif
-
 /// The calls that write no record. Each fails over as `ask` does.
 extension SiteClient {
     /// Runs a query on the first server of the site that responds.
@@ -63,8 +57,8 @@ extension SiteClient {
             let params: [JSONTree]
             let seconds: Int?
         }
-        let body: Data = try MeshJSON.encode(Statement(sql: sql, params: params, seconds: seconds))
-        let call = APICall("POST", "/v1/sql", json: Array(body))
+        let body = Statement(sql: sql, params: params, seconds: seconds)
+        let call = try APICall("POST", "/v1/sql", encoding: body)
         return try await table(from: call, seconds: seconds, partial: partial, within: limit)
     }
 
@@ -81,8 +75,7 @@ extension SiteClient {
     public func delegate(
         _ request: DelegationRequest = DelegationRequest(), within limit: Duration = .seconds(10)
     ) async throws -> DelegatedToken {
-        let call = APICall(
-            "POST", "/v1/tokens/delegated", json: Array(try MeshJSON.encode(request)))
+        let call = try APICall("POST", "/v1/tokens/delegated", encoding: request)
         return try await ask(within: limit) {
             try DelegatedToken(await $0.connection.perform(call))
         }

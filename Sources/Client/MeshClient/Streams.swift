@@ -107,7 +107,7 @@ public struct ResponseLines: AsyncSequence, Sendable {
             while true {
                 if let line = lines.popFirst() { return Array(line) }
                 switch try await parts.next(isolation: isolation) {
-                case .head(let status, _): failure = status >= 400 ? status : nil
+                case .head(let head): failure = head.status >= 400 ? head.status : nil
                 case .bytes(let bytes): try take(bytes)
                 case nil:
                     if let failure {
