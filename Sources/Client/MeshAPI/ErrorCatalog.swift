@@ -77,27 +77,24 @@ enum ErrorCatalog {
             meaning:
                 "This server's certificate or the namespace's policy forbids the write."),
         .revoked: Entry(
-            403, "Revoked", meaning: "This server was revoked.", remains: .nothing,
+            403, "Revoked", meaning: "This server was revoked.",
             again: .operators),
         .notFound: Entry(
             404, "Not found", meaning: "The path does not exist, or the key has no value.",
-            remains: .nothing,
             again: .later),
         .unknownNamespace: Entry(
             404, "Unknown namespace",
             meaning: "The namespace does not exist, or its policy has not reached this server yet.",
-            remains: .nothing,
             again: .later),
         .unknownContent: Entry(
             404, "Unknown content", meaning: "The channel or release is unknown to this server.",
-            remains: .nothing, again: .later),
+            again: .later),
         .methodRefused: Entry(
             405, "Method not allowed",
             meaning: "The path does not support this method; `Allow` lists the supported ones."
         ),
         .tooSlow: Entry(
             408, "Request timeout", meaning: "The request body did not arrive in time.",
-            remains: .nothing,
             again: .same),
         .exists: Entry(
             409, "Already exists",
@@ -126,7 +123,6 @@ enum ErrorCatalog {
         .notHandedOver: Entry(
             409, "Handoff incomplete",
             meaning: "No other server has all of this server's data yet.",
-            remains: .nothing,
             again: .later),
         .notNewer: Entry(
             409, "Not newer", meaning: "A release with the same or a higher number already exists."),
@@ -213,17 +209,16 @@ enum ErrorCatalog {
             remains: .unknown, again: .same),
         .busy: Entry(
             503, "Too busy", meaning: "The server has too many requests in progress.",
-            remains: .nothing,
             again: .same),
         .tooManyFeeds: Entry(
-            503, "Too many feeds", meaning: "Too many change feeds are open.", remains: .nothing,
+            503, "Too many feeds", meaning: "Too many change feeds are open.",
             again: .same),
         .badSelector: badRequest("The query is invalid; `detail` says why."),
         .badIndex: badRequest("The index definition is invalid."),
         .needsIndex: Entry(
             400, "Index required",
             meaning: "No index covers the query; `detail` lists the missing fields.",
-            remains: .nothing, again: .operators),
+            again: .operators),
         .partitionRequired: Entry(
             400, "Partition required",
             meaning: "The SQL statement needs the sites of several shards; select one."),
@@ -233,10 +228,9 @@ enum ErrorCatalog {
         .indexIncomplete: Entry(
             503, "Index incomplete",
             meaning: "The index that the query needs is still being built.",
-            remains: .nothing, again: .same),
+            again: .same),
         .unanswered: Entry(
             504, "Peer timeout", meaning: "Another server did not respond in time.",
-            remains: .nothing,
             again: .same),
         .partitionUnavailable: Entry(
             503, "Partition unavailable", meaning: "The request needs a shard that is down.",
@@ -245,22 +239,21 @@ enum ErrorCatalog {
             503, "Server leaving",
             meaning:
                 "The server is leaving the mesh and accepts no writes. Use another server of the site.",
-            remains: .nothing, again: .operators),
+            again: .operators),
         .locked: Entry(
             503, "Server locked",
             meaning:
                 "The server is waiting for its encryption key. Use another server of the site, or unlock it.",
-            remains: .nothing, again: .same),
+            again: .same),
         .notFilled: Entry(
             503, "Server not filled yet",
             meaning:
                 "This server is new, and has never reached the centre or is still receiving the records.",
-            remains: .nothing, again: .same),
+            again: .same),
         .damaged: Entry(
             503, "Repair in progress",
             meaning:
                 "This server is restored or repairing corrupt data, and waits for a peer.",
-            remains: .nothing,
             again: .same),
         .storage: Entry(
             503, "Storage failed",
@@ -270,7 +263,7 @@ enum ErrorCatalog {
         .diskFull: Entry(
             507, "Disk full",
             meaning: "The disk has no space for the write. Reads still work.",
-            remains: .nothing, again: .operators),
+            again: .operators),
     ]
 
     private static func badRequest(_ meaning: String) -> Entry {
