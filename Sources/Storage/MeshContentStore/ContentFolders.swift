@@ -7,9 +7,7 @@ internal import MeshIdentity
 /// The content store's best-effort file operations. Failures are reported instead of thrown, and a
 /// missing file is not a failure.
 struct ContentFolders {
-    private let report: (_ operation: String, any Error) -> Void
-
-    init(report: @escaping (_ operation: String, any Error) -> Void) { self.report = report }
+    let report: (_ operation: String, any Error) -> Void
 
     /// The sorted entries of a folder; none if it cannot be read.
     func names(in path: String) -> [String] {

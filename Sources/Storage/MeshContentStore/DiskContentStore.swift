@@ -100,8 +100,7 @@ package final class DiskContentStore: ContentStore {
         try TreeFile.makeFolder(root)
         try TreeFile.makeFolder("\(root)/.manifests")
         for channel in folders.names(in: root) where Name.isValid(channel) {
-            for name in folders.names(in: "\(root)/\(channel)/trees") where !name.hasSuffix(".part")
-            {
+            for name in folders.names(in: "\(root)/\(channel)/trees") {
                 guard let manifest = Hex.decode(name).flatMap({ Digest($0) }) else { continue }
                 load(manifest, channel)
             }

@@ -64,28 +64,25 @@ enum TreeFile {
     }
 
     static func isRegular(_ path: String, size: UInt64) -> Bool {
-        var status = stat()
-        return lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
-            && UInt64(clamping: status.st_size) == size
+        status(ofRegularFile: path).map { UInt64(clamping: $0.st_size) } == size
     }
 
     /// Leaves a correct mode alone, because `chmod` would invalidate the file's `FileStamp`.
     static func restoreMode(of file: Manifest.File, at path: String) {
         let mode: mode_t = file.isExecutable ? 0o555 : 0o444
-        var status = stat()
-        if lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG,
-            status.st_mode & 0o7777 != mode
-        {
+        if let status = status(ofRegularFile: path), status.st_mode & 0o7777 != mode {
             chmod(path, mode)
         }
     }
 
     /// Frees the end of a file that is about to be removed, unless another tree shares the file.
     static func shorten(_ path: String, to size: UInt64) {
+        if status(ofRegularFile: path)?.st_nlink == 1 { truncate(path, off_t(size)) }
+    }
+
+    private static func status(ofRegularFile path: String) -> stat? {
         var status = stat()
-        if lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_nlink == 1 {
-            truncate(path, off_t(size))
-        }
+        return lstat(path, &status) == 0 && status.st_mode & S_IFMT == S_IFREG ? status : nil
     }
 
     static func sync(_ path: String) throws(StoreError) {
