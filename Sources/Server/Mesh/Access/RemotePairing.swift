@@ -19,10 +19,7 @@ extension RemoteInquiries {
     package func offerPairing(_ request: PairingRequest, codeHash: [UInt8], at site: String)
         async throws -> PairingOffer
     {
-        guard Inquiries.maySend(store.identity.certificate) else {
-            throw MeshError(
-                .forbidden, "only a central server can pair at other sites; run this there")
-        }
+        try Inquiries.requireCentre(store, "can pair at other sites")
         guard request.url == nil else {
             throw MeshError(.badHost, "another site chooses the address itself, from its http.urls")
         }

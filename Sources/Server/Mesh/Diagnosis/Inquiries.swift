@@ -27,6 +27,12 @@ struct Inquiries {
         certificate.allows(.write, NamespacePolicy.scope)
     }
 
+    /// - Parameter action: completes the sentence "only a central server …".
+    static func requireCentre(_ store: StoreReader, _ action: String) throws(MeshError) {
+        if maySend(store.identity.certificate) { return }
+        throw MeshError(.forbidden, "only a central server \(action); run this there")
+    }
+
     func send(_ inquiry: Inquiry, to certificate: Certificate) async throws {
         try await write(
             Inquiry.key(to: certificate.node, by: store.identity.certificate.node), inquiry.encoded,

@@ -78,17 +78,11 @@ package final class RemoteInquiries: Sendable {
             responder.finish(inquiry, status: reply.status)
             return reply
         }
-        guard Inquiries.maySend(store.identity.certificate) else {
-            throw MeshError(.forbidden, "only a central server can query others; run this there")
-        }
+        try Inquiries.requireCentre(store, "can query others")
         return try await exchange(inquiry, with: target)
     }
 
     func reports() async -> ReportTable { await sources.engine.snapshot().reports }
-
-    private func report(of node: NodeID) async -> ServerReport.Content? {
-        await reports().all[node]?.report.content
-    }
 
     func exchange(_ inquiry: Inquiry, with target: Certificate) async throws -> Reply {
         let name: String = target.ticket.fullName
@@ -115,7 +109,7 @@ package final class RemoteInquiries: Sendable {
             try await records.send(harmless, to: target)
         }
         let remark: String =
-            await report(of: target.node)?.hasFailedDisk == true
+            await reports().all[target.node]?.report.content.hasFailedDisk == true
             ? ", because its disk takes no writes"
             : [.restart, .leave].contains(inquiry.topic) ? ", but may still \(inquiry.topic)" : ""
         throw MeshError(

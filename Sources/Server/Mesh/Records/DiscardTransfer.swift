@@ -87,9 +87,7 @@ extension RemoteInquiries {
                 }
             }
         }
-        guard Inquiries.maySend(store.identity.certificate) else {
-            throw MeshError(.forbidden, "only a central server can query others; run this there")
-        }
+        try Inquiries.requireCentre(store, "can query others")
         guard !store.revoked.contains(target) else {
             throw MeshError(
                 .badQuery, "\(server) is revoked; name a server that reported the incident")

@@ -34,20 +34,14 @@ extension RemoteInquiries {
     /// Prefers a server that can respond, which needs a working disk.
     private func ableServer(among running: [NodeID]) async -> NodeID? {
         let table: ReportTable = await reports()
-        let able: NodeID? = running.first { node in
-            guard let report = table.all[node]?.report.content else { return false }
-            return !report.hasFailedDisk
-        }
+        let able: NodeID? = running.first { table.all[$0]?.report.content.hasFailedDisk == false }
         return able ?? running.first
     }
 
     private func ask(
         _ topic: Inquiry.Topic, at site: String, about subject: NodeID?
     ) async throws -> Reply {
-        guard Inquiries.maySend(store.identity.certificate) else {
-            throw MeshError(
-                .forbidden, "only a central server can query other sites; run this there")
-        }
+        try Inquiries.requireCentre(store, "can query other sites")
         let servers: [RightsDirectory.Server] = store.rights.directory.servers(of: site)
         if servers.isEmpty { throw MeshError(.notFound, "no site '\(site)' is known here") }
         let running: [NodeID] = servers.filter { $0.state == .alive }.map(\.node)

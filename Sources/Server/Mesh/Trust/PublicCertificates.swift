@@ -105,9 +105,7 @@ package struct PublicCertificates: Sendable {
     }
 
     private func send(_ order: PublicCertificateOrder) async throws {
-        guard Inquiries.maySend(store.identity.certificate) else {
-            throw MeshError(.forbidden, "only a central server sends certificates; run this there")
-        }
+        try Inquiries.requireCentre(store, "sends certificates")
         guard try await !members().isEmpty else {
             throw MeshError(.notFound, "found no server of site '\(records.site)'")
         }
