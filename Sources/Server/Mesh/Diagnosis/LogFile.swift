@@ -25,10 +25,8 @@ final class LogFile: Sendable {
         var folder: stat = stat()
         guard stat(directory, &folder) == 0 else { throw SystemError(directory) }
         guard [0, geteuid()].contains(folder.st_uid) else { throw SystemError(path, code: EPERM) }
-        let descriptor: CInt = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o600)
-        guard descriptor >= 0 else { throw SystemError(path) }
-        file = SystemFile(owning: descriptor, name: path)
-        guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else { throw SystemError(path) }
+        file = try SystemFile(path, for: .update, flags: O_CREAT | O_NOFOLLOW)
+        guard flock(file.descriptor, LOCK_EX | LOCK_NB) == 0 else { throw SystemError(path) }
     }
 
     /// Why the last write failed. Its lines are written again with the next one.

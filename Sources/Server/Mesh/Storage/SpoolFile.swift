@@ -2,6 +2,7 @@
 
 internal import Glibc
 internal import MeshAPI
+internal import MeshBasics
 internal import Synchronization
 
 /// The disk space that temporary files of one kind share.
@@ -33,8 +34,8 @@ final class SpoolSpace: Sendable {
         guard isGranted else { throw refusal }
     }
 
-    fileprivate func failure() -> MeshError {
-        let reason = String(cString: strerror(errno))
+    fileprivate func failure(_ error: any Error) -> MeshError {
+        let reason: String = (error as? SystemError)?.cause ?? "\(error)"
         return MeshError(.diskFull, "cannot buffer \(subject) in the data directory: \(reason)")
     }
 
@@ -43,42 +44,30 @@ final class SpoolSpace: Sendable {
 
 /// An unnamed temporary file, which disappears with this object.
 final class SpoolFile: Sendable {
-    private let descriptor: Int32
+    private let file: SystemFile
     private let space: SpoolSpace
     private let size = Atomic(0)
 
     init(in space: SpoolSpace) throws(MeshError) {
         var path = Array("\(space.directory)/spool-XXXXXX".utf8CString)
         let descriptor = mkstemp(&path)
-        guard descriptor >= 0 else { throw space.failure() }
+        guard descriptor >= 0 else { throw space.failure(SystemError(space.directory)) }
         unlink(path)
         // A reload calls `exec`, which must not inherit the file.
         _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
-        (self.descriptor, self.space) = (descriptor, space)
+        (file, self.space) = (SystemFile(owning: descriptor, name: space.directory), space)
     }
 
-    deinit {
-        close(descriptor)
-        space.release(size.load(ordering: .relaxed))
-    }
+    deinit { space.release(size.load(ordering: .relaxed)) }
 
     func append(_ bytes: [UInt8]) throws(MeshError) {
         try space.claim(bytes.count)
         size.add(bytes.count, ordering: .relaxed)
-        var rest = bytes[...]
-        while !rest.isEmpty {
-            let count = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
-            guard count > 0 || errno == EINTR else { throw space.failure() }
-            rest = rest.dropFirst(max(count, 0))
-        }
+        do { try file.write(bytes) } catch { throw space.failure(error) }
     }
 
     /// Empty at the end of the file.
     func read(at offset: Int, count: Int) throws(MeshError) -> [UInt8] {
-        var bytes = [UInt8](repeating: 0, count: count)
-        let found = pread(descriptor, &bytes, count, offset)
-        guard found >= 0 else { throw space.failure() }
-        bytes.removeLast(count - found)
-        return bytes
+        do { return try file.read(upTo: count, at: offset) } catch { throw space.failure(error) }
     }
 }
