@@ -109,7 +109,7 @@ public final class MeshNode: Sendable {
     {
         let agent = SettingsAgent(
             host: host, writer: parts.store.writer, sources: fleet.sources,
-            readiness: parts.readiness, turns: parts.turns, process: parts.process,
+            turns: parts.turns, process: parts.process,
             hub: parts.changeHub, lifecycle: parts.lifecycle, directory: configuration.directory,
             logger: parts.logger)
         try await NodeRunner(parts).run(settings: agent, ready: ready)

@@ -124,15 +124,10 @@ final class ContentQueue: Sendable {
     func run<T: Sendable>(
         _ body: @escaping @Sendable (inout ContentWorker) throws -> T
     ) async throws -> T {
-        try await withCheckedThrowingContinuation { continuation in
-            queue.async {
-                let result = Result {
-                    try self.worker.withLock { worker in
-                        defer { self.applyOutput(&worker) }
-                        return try body(&worker)
-                    }
-                }
-                continuation.resume(with: result)
+        try await queue.perform {
+            try self.worker.withLock { worker in
+                defer { self.applyOutput(&worker) }
+                return try body(&worker)
             }
         }
     }
@@ -186,9 +181,7 @@ final class ContentQueue: Sendable {
     private func report(_ statuses: [ChannelProgress]) {
         let certificate = store.identity.certificate
         guard let key = try? ChannelProgress.key(of: certificate.node) else { return }
-        let scope = Scope(
-            namespace: ContentSpecification.statusNamespace,
-            audience: .site(certificate.ticket.site))
+        let scope = FleetChanges.receiptScope(of: certificate.ticket.site)
         let write = Write(
             .put, key, contentType: "application/octet-stream",
             body: ChannelProgress.encode(statuses))
@@ -234,7 +227,7 @@ final class ContentQueue: Sendable {
     /// Waits for the work in progress. Queued work is dropped, and recurs after the next start.
     func close() async {
         closed.isSet.store(true, ordering: .relaxed)
-        await withCheckedContinuation { continuation in queue.async { continuation.resume() } }
+        await queue.perform {}
     }
 
     func linkUp(_ link: UInt64, _ certificate: Certificate) {

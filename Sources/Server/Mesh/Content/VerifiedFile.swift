@@ -46,7 +46,7 @@ package struct VerifiedFile: Sendable {
             // `check` has reported damage, and the next request repeats a check that could not run.
             return queue.verifier.start(file.tree.path(file.index)) { _ = check() }
         }
-        if let error = await queue.verifier.run({ check() }) { throw error }
+        if let error = await queue.verifier.awaited.perform({ check() }) { throw error }
     }
 
     private func check() -> ServedFileError? {
@@ -92,15 +92,9 @@ final class FileVerifier: Sendable {
     /// Each waiting check holds a file descriptor.
     private static let backgroundMax = 16
 
-    private let awaited = DispatchQueue(label: "mesh.content.verify")
+    let awaited = DispatchQueue(label: "mesh.content.verify")
     private let background = DispatchQueue(label: "mesh.content.verify.large")
     private let started = Mutex<Set<String>>([])
-
-    func run<Value: Sendable>(_ check: @escaping @Sendable () -> Value) async -> Value {
-        await withCheckedContinuation { continuation in
-            awaited.async { continuation.resume(returning: check()) }
-        }
-    }
 
     /// Starts a check, unless one of that path or too many others are waiting.
     func start(_ path: String, _ check: @escaping @Sendable () -> Void) {

@@ -18,14 +18,12 @@ package import MeshTrust
 /// The package-level methods read the database. Call them on the store's reader threads.
 public struct FleetService: Sendable {
     let sources: HealthSources
-    let readiness: ReadinessCheck
     private let process: HostProcess
     private var sharedSnapshot: SharedSnapshot?
     private var store: StoreReader { sources.fleet.store }
 
-    init(sources: HealthSources, readiness: ReadinessCheck, process: HostProcess) {
+    init(sources: HealthSources, process: HostProcess) {
         self.sources = sources
-        self.readiness = readiness
         self.process = process
     }
 

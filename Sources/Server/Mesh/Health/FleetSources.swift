@@ -23,5 +23,6 @@ struct HealthSources: Sendable {
     let rejections: RejectionMonitor
     let leases: SiteLeases
     let growth: GrowthMonitor
+    let readiness: ReadinessCheck
     var clock: any NodeClock { fleet.clock }
 }

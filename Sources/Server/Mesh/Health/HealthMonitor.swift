@@ -31,20 +31,12 @@ package struct HealthMonitor: Sendable {
     /// Hashing a large release keeps the content queue busy for longer than a check may take.
     private static let contentTimeout = Duration.seconds(3)
 
-    private let store: StoreReader
-    private let contentService: ContentService
-    private let engine: EngineHandle
-    private let clock: any NodeClock
-    private let backups: BackupLog
+    let store: StoreReader
+    let contentService: ContentService
+    let engine: EngineHandle
+    let clock: any NodeClock
+    let backups: BackupLog
     private let state = HealthMonitorState()
-
-    init(
-        store: StoreReader, content: ContentService, engine: EngineHandle, clock: any NodeClock,
-        backups: BackupLog
-    ) {
-        self.backups = backups
-        (self.store, contentService, self.engine, self.clock) = (store, content, engine, clock)
-    }
 
     /// Rereads the facts. If that fails or hangs, it returns the last known ones without an error.
     func refresh() async -> (StoredFacts, Content) {
@@ -73,7 +65,9 @@ package struct HealthMonitor: Sendable {
 
     func scopes() async throws -> [(scope: Scope, records: Int)] {
         try await state.scopes.value { _ in
-            try await read { store in try store.scopes().map { ($0, try store.liveCount(in: $0)) } }
+            try await state.queue.perform {
+                try store.scopes().map { ($0, try store.liveCount(in: $0)) }
+            }
         } giveUp: {
             try await waitForStall()
         }
@@ -105,7 +99,7 @@ package struct HealthMonitor: Sendable {
 
     private var readStored: LastKnown<StoredFacts>.Read {
         { last in
-            try await read { store in
+            try await state.queue.perform {
                 var facts = try StoredFacts(store, after: last)
                 facts.connectors.step(in: store, servers: facts.certificates, clock: clock)
                 // A corrupt record of the last backup must not hide the other facts.
@@ -133,7 +127,7 @@ package struct HealthMonitor: Sendable {
             var watch = last.rollouts
             watch.observe(channels, localTime: overview.localTime, now: clock.now)
             if channels.isEmpty { return Content(overview: overview, rollouts: watch) }
-            let waits: DownloadWaitLog = try await read { store in
+            let waits: DownloadWaitLog = await state.queue.perform {
                 var waits: DownloadWaitLog = last.downloadWaits
                 store.attempt("note the wait for content.hours") {
                     try waits.update(overview, in: store)
@@ -141,14 +135,6 @@ package struct HealthMonitor: Sendable {
                 return waits
             }
             return Content(overview: overview, rollouts: watch, downloadWaits: waits)
-        }
-    }
-
-    private func read<Value: Sendable>(
-        _ body: @escaping @Sendable (StoreReader) throws -> Value
-    ) async throws -> Value {
-        try await withCheckedThrowingContinuation { continuation in
-            state.queue.async { continuation.resume(with: Result { try body(store) }) }
         }
     }
 

@@ -12,12 +12,11 @@ struct IssueReporter: Sendable {
     private static let interval: Duration = .seconds(5)
 
     let sources: HealthSources
-    let readiness: ReadinessCheck
 
     func run() async {
         while !Task.isCancelled {
             sources.fleet.engine.post(.maintenance(.issues(await issues())))
-            sources.monitor.record(unready: await readiness.unreadyReason())
+            sources.monitor.record(unready: await sources.readiness.unreadyReason())
             try? await sources.clock.sleep(for: Self.interval, tolerance: .seconds(1))
         }
     }

@@ -24,21 +24,20 @@ extension Metric {
 extension FleetService {
     package func metrics() async throws -> [Metric] {
         let health = try await HealthSnapshot(sources)
-        return await NodeMetrics(sources: sources, readiness: readiness, health: health).all()
+        return await NodeMetrics(sources: sources, health: health).all()
     }
 }
 
 /// Builds the Prometheus metrics. Labels are names or constants, never keys or client input.
 private struct NodeMetrics {
     let sources: HealthSources
-    let readiness: ReadinessCheck
     let health: HealthSnapshot
 
     private var store: StoreReader { sources.fleet.store }
     private var fleet: FleetSnapshot { health.fleet }
 
     func all() async -> [Metric] {
-        let isReady = await readiness.unreadyReason() == nil
+        let isReady = await sources.readiness.unreadyReason() == nil
         let events = NodeSnapshot.zeroedCounters.merging(fleet.engineState.counters) { $1 }
         let process: [Metric] = [
             Metric(

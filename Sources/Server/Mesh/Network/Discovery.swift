@@ -20,23 +20,21 @@ final class Discovery: Sendable {
     private let limiter = Mutex(DatagramLimiter(perSecond: 500))
     private let history = Mutex(DiscoveryLog())
     private let costs: Mutex<InterfaceCosts> = Mutex(InterfaceCosts())
-    private let identity: DataDirectory.Identity
-    private let incarnation: Incarnation
+    private let store: StoreReader
+    private var identity: DataDirectory.Identity { store.identity }
     private let configuration: MeshConfiguration
     private let engine: EngineHandle
     private let counters: NodeCounters
     private let clock: any NodeClock
     /// This is false while a standby may have taken over. The two share a key but are not clones.
-    private let isExclusive: @Sendable () -> Bool
+    private var isExclusive: Bool { store.availability.isExclusive }
 
     init(
-        identity: DataDirectory.Identity, incarnation: Incarnation,
-        configuration: MeshConfiguration, engine: EngineHandle, counters: NodeCounters,
-        clock: any NodeClock, isExclusive: @escaping @Sendable () -> Bool
+        store: StoreReader, configuration: MeshConfiguration, engine: EngineHandle,
+        counters: NodeCounters, clock: any NodeClock
     ) {
-        (self.identity, self.incarnation, self.engine) = (identity, incarnation, engine)
+        (self.store, self.engine) = (store, engine)
         (self.configuration, self.counters, self.clock) = (configuration, counters, clock)
-        self.isExclusive = isExclusive
     }
 
     /// Tells the engine its own addresses, and in which networks it may dial those of peers.
@@ -51,10 +49,10 @@ final class Discovery: Sendable {
 
     /// - Returns: nil if discovery is off, or if a standby may have taken over.
     func beacon(port: UInt16, counter: UInt64) -> [UInt8]? {
-        guard configuration.discovery, isExclusive() else { return nil }
+        guard configuration.discovery, isExclusive else { return nil }
         let secret: MeshSecret = identity.secrets.newest
         return Beacon(
-            epoch: secret.epoch, node: identity.certificate.node, incarnation: incarnation,
+            epoch: secret.epoch, node: identity.certificate.node, incarnation: store.incarnation,
             port: port, counter: counter
         ).encoded(mesh: identity.root.meshID, key: secret.beaconKey)
     }
@@ -137,7 +135,7 @@ final class Discovery: Sendable {
         }
         if isOwn {
             // Another process with this server's key is a clone, or a restored disk.
-            if beacon.incarnation != incarnation, isExclusive() {
+            if beacon.incarnation != store.incarnation, isExclusive {
                 counters.count(.duplicateNode)
                 engine.post(.cloneBeaconReceived)
             }

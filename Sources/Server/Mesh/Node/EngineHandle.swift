@@ -83,9 +83,7 @@ final class EngineHandle: Sendable {
 
     /// The site's other members, with their inclusions of `scopes`; nil once the node stops.
     func contacts(including scopes: [Scope]) async -> [NodeID: SiteReach.Contact]? {
-        await withCheckedContinuation { reply in
-            if !send(.contacts(scopes, reply)) { reply.resume(returning: nil) }
-        }
+        await query({ .contacts(scopes, $0) }, or: nil)
     }
 
     func purgeConditions() async -> PurgeConditions {

@@ -23,7 +23,5 @@ final class FileWriteQueue: Sendable {
         }
     }
 
-    func finish() async {
-        await withCheckedContinuation { continuation in queue.async { continuation.resume() } }
-    }
+    func finish() async { await queue.perform {} }
 }

@@ -13,16 +13,12 @@ struct LoopScheduler: RuntimeScheduler, JobScheduler {
     /// commits wake it at once, so that their memory is freed.
     private static let lazyBytesMax: Int = 64 << 10
 
-    private let clock: any NodeClock
-    private let engine: EngineHandle
-    private let links: LinkTable
-    private let loop: any EventLoop
+    let clock: any NodeClock
+    let engine: EngineHandle
+    let links: LinkTable
+    let loop: any EventLoop
     private let storeQueue = DispatchQueue(label: "mesh.lane")
     private let parallel: ParallelMap = ParallelMap()
-
-    init(clock: any NodeClock, engine: EngineHandle, links: LinkTable, loop: any EventLoop) {
-        (self.clock, self.engine, self.links, self.loop) = (clock, engine, links, loop)
-    }
 
     var now: Instant { clock.now }
 
@@ -73,7 +69,5 @@ struct LoopScheduler: RuntimeScheduler, JobScheduler {
         if Task.isCancelled { timer.cancel() }
     }
 
-    func finish() async {
-        await withCheckedContinuation { done in storeQueue.async { done.resume() } }
-    }
+    func finish() async { await storeQueue.perform {} }
 }

@@ -81,7 +81,7 @@ final class NodeParts: Sendable {
             listenPort: configuration.listenPort, clock: clock)
         engine.post(.maintenance(.issuesPending))
         let health = HealthMonitor(
-            store: store.reader, content: ContentService(queue: content), engine: engine,
+            store: store.reader, contentService: ContentService(queue: content), engine: engine,
             clock: clock,
             backups: BackupLog(store: store.reader, limit: configuration.backupMaxAge))
         readiness = ReadinessCheck(
@@ -98,8 +98,9 @@ final class NodeParts: Sendable {
             sources: HealthSources(
                 fleet: sources, monitor: health, recovery: storage.recoveryStatus,
                 localStateFailure: storage.localStateFailure, dataDirectory: directory,
-                clients: clients, rejections: rejections, leases: leases, growth: growth),
-            readiness: readiness, process: process)
+                clients: clients, rejections: rejections, leases: leases, growth: growth,
+                readiness: readiness),
+            process: process)
         shards = ShardService(
             store: store.reader, sources: sources,
             handOver: HandOverReceiver(

@@ -132,10 +132,8 @@ struct NodeRunner: Sendable {
 
     private func listen() async throws -> NodeNetwork {
         let discovery = Discovery(
-            identity: store.reader.identity, incarnation: store.reader.incarnation,
-            configuration: configuration, engine: parts.engine, counters: parts.counters,
-            clock: parts.clock,
-            isExclusive: { [reader = store.reader] in reader.availability.isExclusive })
+            store: store.reader, configuration: configuration, engine: parts.engine,
+            counters: parts.counters, clock: parts.clock)
         discovery.publishNetworks()
         let links = LinkHandler(
             parts.connections, store: store.reader, engine: parts.engine, content: parts.content,
@@ -218,8 +216,7 @@ struct NodeRunner: Sendable {
         tasks.addTask(executorPreference: readers) { await parts.turns.run(parts.changeHub) }
         tasks.addTask(executorPreference: readers) { await parts.leases.run() }
         tasks.addTask { await parts.leases.watchNeighbours() }
-        let reporter = IssueReporter(sources: parts.fleet.sources, readiness: parts.readiness)
-        tasks.addTask { await reporter.run() }
+        tasks.addTask { await IssueReporter(sources: parts.fleet.sources).run() }
         if let lease = store.reader.leasedStore {
             let monitor = LeaseMonitor(
                 lease: lease, store: store.reader, connections: parts.connections, engine: engine,

@@ -29,7 +29,6 @@ package protocol SettingsHost: Sendable {
 struct SettingsAgent: Sendable {
     private let host: any SettingsHost
     private let sources: HealthSources
-    private let readiness: ReadinessCheck
     private let turns: SiteTurns
     private let process: HostProcess
     private let hub: ChangeHub
@@ -47,12 +46,11 @@ struct SettingsAgent: Sendable {
 
     init(
         host: any SettingsHost, writer: StoreWriter, sources: HealthSources,
-        readiness: ReadinessCheck, turns: SiteTurns, process: HostProcess, hub: ChangeHub,
+        turns: SiteTurns, process: HostProcess, hub: ChangeHub,
         lifecycle: Lifecycle, directory: DataDirectory, logger: Logger
     ) {
         self.host = host
         self.sources = sources
-        self.readiness = readiness
         self.turns = turns
         self.process = process
         self.hub = hub
@@ -157,7 +155,7 @@ struct SettingsAgent: Sendable {
         facts.hasClients = !clients.requests.knownHosts.isEmpty
         let conditions: [SettingsTrial.Condition: Bool] = [
             .listening: true,
-            .ready: await readiness.unreadyReason() == nil,
+            .ready: await sources.readiness.unreadyReason() == nil,
             .urls: hasCheckedURLs,
             .neighbour: neighbours.contains(where: \.isLinked),
             .wan: facts.isCentral

@@ -21,14 +21,10 @@ private final class ShardState: Sendable {
 package struct ShardService: Sendable {
     private static let replyTimeout = Duration.seconds(5)
 
+    let store: StoreReader
     let sources: FleetSources
-    private let store: StoreReader
-    private let handOver: HandOverReceiver
+    let handOver: HandOverReceiver
     private let state = ShardState()
-
-    init(store: StoreReader, sources: FleetSources, handOver: HandOverReceiver) {
-        (self.store, self.sources, self.handOver) = (store, sources, handOver)
-    }
 
     var relay: Relay { state.relay }
 

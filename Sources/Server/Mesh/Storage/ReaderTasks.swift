@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Dispatch
 internal import MeshStore
 
 extension ReaderPool {
@@ -9,5 +10,16 @@ extension ReaderPool {
     ) async throws(MeshError) -> Value {
         let task = Task(executorPreference: self) { try await calls() }
         do { return try await task.value } catch { throw MeshError(error) }
+    }
+}
+
+extension DispatchQueue {
+    /// Runs `work` on this queue, and suspends until it has ended.
+    func perform<Value: Sendable, Failure>(
+        _ work: @escaping @Sendable () throws(Failure) -> Value
+    ) async throws(Failure) -> Value {
+        try await withCheckedContinuation { continuation in
+            self.async { continuation.resume(returning: Result(catching: work)) }
+        }.get()
     }
 }
