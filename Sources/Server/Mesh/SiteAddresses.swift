@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshContent
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
@@ -14,9 +13,7 @@ struct SiteAddresses {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
 
-    private var statusScope: Scope {
-        Scope(namespace: ContentSpecification.statusNamespace, audience: .site(store.site))
-    }
+    private var statusScope: Scope { FleetChanges.receiptScope(of: store.site) }
 
     func all() throws -> [NodeID: AppAddresses] {
         try store.cached(from: statusScope) {

@@ -40,9 +40,8 @@ struct SiteTokens {
 
     /// The sorted names of the sites whose token records this server holds.
     func sites() throws -> [String] {
-        try store.scopes().filter { $0.namespace == AppToken.namespace }.compactMap {
-            if case .site(let site) = $0.audience { site } else { nil }
-        }.sorted()
+        try store.scopes().filter { $0.namespace == AppToken.namespace }.compactMap(\.siteName)
+            .sorted()
     }
 
     func records(of site: String) throws -> TokenRecords {

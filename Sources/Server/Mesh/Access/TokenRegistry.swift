@@ -15,6 +15,7 @@ package struct TokenRegistry: Sendable {
 
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
+    private var tokens: SiteTokens { SiteTokens(store: store) }
     let clock: any NodeClock
 
     /// Detects later changes to tokens or policies. To cache a lookup, get this value first, so
@@ -28,7 +29,7 @@ package struct TokenRegistry: Sendable {
         // These are read first, because the lookup may miss records that arrive during it.
         let isComplete = store.accessScopes.hasAllTokens
         let mayAccept = store.accessScopes.mayAcceptTokens(uptime: clock.uptime)
-        let token = try SiteTokens(store: store).token(withSecret: secret)
+        let token = try tokens.token(withSecret: secret)
         guard token == nil ? isComplete : mayAccept else {
             throw MeshError.catchingUp("tokens and revocations", in: store)
         }
@@ -38,7 +39,7 @@ package struct TokenRegistry: Sendable {
     package func refusal(of secret: String) throws -> (
         caller: ClientMonitor.Caller?, reason: String?
     ) {
-        try SiteTokens(store: store).refusal(of: secret)
+        try tokens.refusal(of: secret)
     }
 
     /// Returns nil for a stored token, because that may be extended.
@@ -57,7 +58,7 @@ package struct TokenRegistry: Sendable {
         }
         let authors: [NodeID: String] = try serverNames()
         var page = TokensView(tokens: [])
-        for site in try SiteTokens(store: store).sites() where site > previous ?? "" {
+        for site in try tokens.sites() where site > previous ?? "" {
             page.tokens += try views(of: site, authors: authors)
             if page.tokens.count >= Self.pageSize {
                 page.next = site
@@ -74,7 +75,7 @@ package struct TokenRegistry: Sendable {
     }
 
     private func views(of site: String, authors: [NodeID: String]) throws -> [TokenView] {
-        let records: TokenRecords = try SiteTokens(store: store).records(of: site)
+        let records: TokenRecords = try tokens.records(of: site)
         let listed: [SiteTokens.Entry] = records.tokens
             .filter { SessionMark(of: $0.token) == nil || $0.token.isValid(at: store.nowMs) }
         return listed.map { token, author in
@@ -95,7 +96,6 @@ package struct TokenRegistry: Sendable {
             throw MeshError(.badToken, "'\(wanted.name)' is not a valid token name")
         }
         let grants: [AppGrant] = try Self.grants(wanted.allow)
-        let tokens = SiteTokens(store: store)
         let expires: UInt64 = wanted.expiresMs ?? 0
         var created: TokenView = wanted
         created.allow = grants.map(\.text)
@@ -127,9 +127,7 @@ package struct TokenRegistry: Sendable {
         guard store.accessScopes.hasAllTokens else {
             throw MeshError.catchingUp("tokens", in: store)
         }
-        guard
-            try await SiteTokens(store: store).amend(
-                named: name, changes, of: try resolve(site), using: writer)
+        guard try await tokens.amend(named: name, changes, of: try resolve(site), using: writer)
         else { throw Self.unknown(name) }
     }
 
@@ -154,7 +152,7 @@ package struct TokenRegistry: Sendable {
             throw MeshError.denied("delegating", needs: "\(Delegation.namespace):w")
         }
         let keptName: String? = try request.previous.map {
-            try SiteTokens(store: store).name(ofPrevious: $0, of: parent)
+            try tokens.name(ofPrevious: $0, of: parent)
         }
         let terms = try Delegation(
             request, by: parent, site: store.defaultSite,
@@ -176,10 +174,7 @@ package struct TokenRegistry: Sendable {
 
     package func revoke(named name: String, of site: String?) async throws {
         let isComplete = store.accessScopes.hasAllTokens
-        guard
-            try await SiteTokens(store: store).revoke(
-                named: name, of: try resolve(site), using: writer)
-        else {
+        guard try await tokens.revoke(named: name, of: try resolve(site), using: writer) else {
             guard isComplete else { throw MeshError.catchingUp("tokens", in: store) }
             throw Self.unknown(name)
         }

@@ -56,11 +56,8 @@ struct ContentRecordReader {
                 var after: RecordKey?
                 while !isClosed() {
                     let page = try store.states(scope, after: after, limit: Self.pageSize)
-                    for version in page.flatMap({ $0.versions.reversed() }) {
-                        if let record = decode(version, in: scope, at: now) {
-                            records.append(record)
-                        }
-                    }
+                    records += page.flatMap { $0.versions.reversed() }
+                        .compactMap { decode($0, in: scope, at: now) }
                     guard let last = page.last else { break }
                     after = last.key
                 }
@@ -88,11 +85,8 @@ struct ContentRecordReader {
             }
             guard next > position else { break }
             position = next
-            for change in changes {
-                guard let version = change.version else { continue }
-                if let record = decode(version, in: change.scope, at: now) {
-                    records.append(record)
-                }
+            records += changes.compactMap { change in
+                change.version.flatMap { decode($0, in: change.scope, at: now) }
             }
         }
         return records

@@ -173,9 +173,7 @@ struct FileCollector: Sendable {
 
     /// Whether a head written at `site` before `since` would have arrived here by now.
     private func hasSynced(with site: String, since: Instant, mesh: NodeSnapshot) -> Bool {
-        let others: [Member] = mesh.members.values.filter {
-            $0.node != store.author.node && $0.state != .left && $0.state != .revoked
-        }
+        let others: [Member] = mesh.currentMembers.filter { $0.node != store.author.node }
         let isIsolated: Bool = !others.isEmpty && mesh.peers.isEmpty
         let isSiteAlive: Bool = others.allSatisfy { $0.site != site || $0.state == .alive }
         return isCentreAlive(mesh) && isSiteAlive && !isIsolated

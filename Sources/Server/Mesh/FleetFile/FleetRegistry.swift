@@ -52,9 +52,7 @@ package struct FleetRegistry: Sendable {
     /// All changes, and the progress of every member. Reads the database.
     package func overview() async throws -> FleetChangesView {
         let state = store.fleetConfig.state
-        let members = try await FleetSnapshot(sources).servers.filter {
-            ![.left, .revoked].contains($0.facts.status.state)
-        }
+        let members = try await FleetSnapshot(sources).servers.filter(\.facts.isMember)
         let changes = state.changes.sorted {
             ($0.value.created, $0.key) < ($1.value.created, $1.key)
         }

@@ -127,18 +127,16 @@ struct EngineLoop {
     private func contacts(_ engine: Engine, including scopes: [Scope]) -> [NodeID: SiteReach
         .Contact]
     {
-        let faults: [ServerReport.HealthCode] = [.diskFull, .diskStalled, .diskReadOnly]
         var contacts: [NodeID: SiteReach.Contact] = [:]
         for node in engine.membership.nodes(ofSite: own.ticket.site) where node != own.node {
             guard let member = engine.membership.member(node), member.state != .left,
                 member.state != .revoked
             else { continue }
-            let codes = engine.reports.all[node]?.report.content.healthCodes ?? []
             var contact = SiteReach.Contact()
             contact.lastHeard = member.lastHeard
             contact.isAlive = member.state == .alive
             contact.isLinked = member.isLinked
-            contact.canWrite = !codes.contains { faults.contains($0) }
+            contact.canWrite = engine.reports.all[node]?.report.content.hasFailedDisk != true
             for scope in scopes { contact.included[scope] = engine.inclusions[scope][node]?.since }
             contacts[node] = contact
         }

@@ -55,8 +55,7 @@ package struct Acknowledger: Sendable {
         guard options.acknowledgement == nil else {
             throw MeshError(.badAck, "set either awaitsDelivery or acknowledgement, not both")
         }
-        for scope in scopes {
-            if case .site = scope.audience { continue }
+        for scope in scopes where scope.siteName == nil {
             throw MeshError(
                 .badAck,
                 "'\(scope.namespace)' is shared between sites, so ack=delivered has no site to wait for"

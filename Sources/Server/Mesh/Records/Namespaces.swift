@@ -40,11 +40,30 @@ package struct Namespaces: Sendable {
                 }
                 if $0.isCurrent {
                     view.concurrent = concurrentPolicies(with: $0.document)
-                    view.obstacle = try RetentionStatus(store: store)
-                        .obstacle(in: $0.namespace, isDropped: view.dropped == true)
+                    view.obstacle = try retentionObstacle(
+                        in: $0.namespace, isDropped: view.dropped == true)
                 }
                 return view
             })
+    }
+
+    /// Explains to an operator what holds up a namespace's retention at this server.
+    private func retentionObstacle(in namespace: String, isDropped: Bool) throws -> String? {
+        if store.purging.succession(of: namespace).isContested {
+            return
+                "nothing is removed until 'meshctl namespace set' settles its conflicting policies"
+        }
+        guard let (scope, obstacle) = store.purging.obstacle(in: namespace) else {
+            return try (isDropped ? LateWrites(store).firstScope(in: namespace) : nil).map {
+                "\($0) has received writes since the drop; they are removed after 30 days"
+            }
+        }
+        switch obstacle {
+        case .clock:
+            return "nothing expires until another linked server confirms this server's clock"
+        case .overflow:
+            return "the live records of \(scope) are too scattered to list its tombstones"
+        }
     }
 
     private func concurrentPolicies(with current: PolicyDocument) -> [String]? {

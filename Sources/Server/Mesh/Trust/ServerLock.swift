@@ -27,10 +27,8 @@ package final class ServerLock: Sendable {
 
     /// - Parameter keyID: nil for a new server, whose key no peer has escrowed yet.
     init(_ directory: DataDirectory, keyID: Digest?, logger: Logger) throws {
-        let own: Certificate = try directory.identity().certificate
-        let file = KeySlotFile(directory, node: own.node)
-        self.own = own
-        self.file = file
+        own = try directory.identity().certificate
+        file = KeySlotFile(directory, node: own.node)
         self.logger = logger
         state = Mutex(Self.initialState(of: file, keyID: keyID))
     }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshContent
 internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
@@ -16,9 +15,7 @@ package struct TLSRecords: Sendable {
     let writer: StoreWriter
     let site: String
 
-    var scope: Scope {
-        Scope(namespace: ContentSpecification.statusNamespace, audience: .site(site))
-    }
+    var scope: Scope { FleetChanges.receiptScope(of: site) }
 
     /// A server's certificates. Versions that other servers wrote to its key are ignored.
     func certificates(of node: NodeID) throws -> [UInt8]? {
