@@ -22,19 +22,13 @@ struct ApprovalLog {
     }
 
     func byTicket() throws -> [Digest: [Digest]] {
-        var approvals: [Digest: [Digest]] = [:]
-        let text = String(decoding: try folder.readOrEmpty(Self.file), as: UTF8.self)
-        for (index, line) in text.split(separator: "\n").enumerated() {
+        let fault: String = "malformed approval entry; restore the file from a backup"
+        let pairs: [(Digest, [Digest])] = try folder.entries(in: Self.file, fault: fault) { line in
             let hashes: [Digest] = line.split(separator: " ").compactMap { word in
                 Hex.decode(word).flatMap { Digest($0) }
             }
-            guard hashes.count == 2 else {
-                throw Failure(
-                    "\(folder.path)/\(Self.file):\(index + 1): malformed approval entry; restore the file from a backup"
-                )
-            }
-            approvals[hashes[0], default: []].append(hashes[1])
+            return hashes.count == 2 ? (hashes[0], [hashes[1]]) : nil
         }
-        return approvals
+        return Dictionary(pairs, uniquingKeysWith: +)
     }
 }

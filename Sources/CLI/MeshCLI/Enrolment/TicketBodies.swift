@@ -20,18 +20,10 @@ struct TicketBodies {
 
     /// Tickets from an older version or from another copy of the directory are missing.
     func bySerial() throws -> [[UInt8]: Ticket] {
-        var tickets: [[UInt8]: Ticket] = [:]
-        let bytes: [UInt8] = try folder.readOrEmpty(Self.file)
-        for (index, line) in bytes.split(separator: UInt8(ascii: "\n")).enumerated() {
-            guard let body = Hex.decode(String(decoding: line, as: UTF8.self)),
-                let ticket = try? Ticket(decodingBody: body)
-            else {
-                throw Failure(
-                    "\(folder.path)/\(Self.file):\(index + 1): malformed ticket; restore the file from a backup, or delete the line"
-                )
-            }
-            tickets[ticket.serial] = ticket
+        let fault: String = "malformed ticket; restore the file from a backup, or delete the line"
+        let tickets: [Ticket] = try folder.entries(in: Self.file, fault: fault) { line in
+            Hex.decode(line).flatMap { try? Ticket(decodingBody: $0) }
         }
-        return tickets
+        return Dictionary(tickets.map { ($0.serial, $0) }) { $1 }
     }
 }

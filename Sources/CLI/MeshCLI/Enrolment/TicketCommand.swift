@@ -90,11 +90,8 @@ struct TicketCommand: AsyncParsableCommand {
             let shown = tickets.all.filter { !unused || tickets.state(of: $0) == .unused }
             let items = shown.map(tickets.jsonRow)
             try output.list(items, json: items, names: shown.map(\.name)) {
-                let rows = shown.map { ticket in
-                    [
-                        ticket.name, ticket.server, Console.date(ticket.created),
-                        tickets.state(of: ticket).text,
-                    ]
+                let rows = items.map {
+                    [$0.ticket, "\($0.site)/\($0.node)", Console.date($0.createdMs), $0.state]
                 }
                 output.table(["TICKET", "SERVER", "MADE", "STATE"], rows)
             }
@@ -156,8 +153,7 @@ struct TicketCommand: AsyncParsableCommand {
 
         private func named(_ issued: IssuedTickets) throws -> [IssuedTicket] {
             try Set(tickets).sorted().map { name in
-                let found = issued.all.filter { $0.name == name }
-                guard let ticket = found.first else {
+                guard let ticket = issued.all.first(where: { $0.name == name }) else {
                     throw Failure(
                         "no ticket '\(name)' was issued from \(try keys.folder(for: connection).path) (run: meshctl ticket list)",
                         code: 4)
@@ -258,15 +254,8 @@ extension KeyDirectory {
     }
 
     func issuedTickets() throws -> [IssuedTicket] {
-        let text = String(decoding: try readOrEmpty(Self.ticketsFile), as: UTF8.self)
-        return try text.split(separator: "\n").enumerated().map { index, line in
-            guard let ticket = IssuedTicket(line: line) else {
-                throw Failure(
-                    "\(path)/\(Self.ticketsFile):\(index + 1): malformed ticket entry; restore the file from a backup"
-                )
-            }
-            return ticket
-        }
+        let fault: String = "malformed ticket entry; restore the file from a backup"
+        return try entries(in: Self.ticketsFile, fault: fault) { IssuedTicket(line: $0) }
     }
 
     func cancelUnused(_ tickets: [IssuedTicket], at client: NodeClient) async throws {

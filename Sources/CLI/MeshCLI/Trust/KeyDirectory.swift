@@ -65,6 +65,17 @@ struct KeyDirectory {
     /// Reads a list whose file is created with its first entry.
     func readOrEmpty(_ name: String) throws -> [UInt8] { hasFile(name) ? try read(name) : [] }
 
+    /// Parses each line of such a list. `fault` describes a line that `parse` refuses.
+    func entries<Entry>(in name: String, fault: String, _ parse: (Substring) -> Entry?) throws
+        -> [Entry]
+    {
+        let text = String(decoding: try readOrEmpty(name), as: UTF8.self)
+        return try text.split(separator: "\n").enumerated().map { index, line in
+            if let entry = parse(line) { return entry }
+            throw Failure("\(path)/\(name):\(index + 1): \(fault)")
+        }
+    }
+
     func signPolicy(
         _ namespace: String, _ policy: NamespacePolicy, acknowledged: AckLevel,
         retention: Retention,
