@@ -11,18 +11,14 @@ struct FleetMemory {
     private(set) var revisions: [FleetRevision] = []
     /// What a file has declared and no revision has removed, as in `FleetFile.names`.
     private(set) var names: Set<String> = []
-    private(set) var unreadableCount: Int = 0
+    let unreadableCount: Int
     /// By origin, the names that it has added since it last completed a revision.
     private var unfinished: [String: Set<String>] = [:]
 
     init(_ state: FleetState = FleetState()) {
-        for entry in RevisionEntry.all(in: state) {
-            if let entry {
-                insert(entry)
-            } else {
-                unreadableCount += 1
-            }
-        }
+        let entries: [RevisionEntry?] = RevisionEntry.all(in: state)
+        unreadableCount = entries.count { $0 == nil }
+        for case let entry? in entries { insert(entry) }
     }
 
     /// The sites that have a declared server.

@@ -38,9 +38,7 @@ struct FleetStatus: AsyncParsableCommand {
     private func absentServers(of fleet: FleetOverview, at client: NodeClient) async throws -> [Row]
     {
         guard !fleet.isPartial else { return [] }
-        let prefix: String = "server "
-        let declared: [String] = FleetMemory(fleet.state).names.filter { $0.hasPrefix(prefix) }
-            .map { String($0.dropFirst(prefix.count)) }
+        let declared: [String] = FleetMemory(fleet.state).declared("server")
         let absent: Set<String> = Set(declared).subtracting(fleet.servers.map(\.name))
         guard !absent.isEmpty else { return [] }
         let former: [PeerView] = try await client.quiet.peers().peers.filter { !$0.state.isMember }

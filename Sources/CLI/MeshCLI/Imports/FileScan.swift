@@ -6,20 +6,15 @@ import MeshTable
 struct FileScan {
     private static let sampleCount: Int = 5
 
-    private let limits: RecordLimits
-    private let isForAllSites: Bool
-    private let comparesValues: Bool
+    let limits: RecordLimits
+    let isForAllSites: Bool
+    let comparesValues: Bool
 
     private(set) var rowCount: Int = 0
     private(set) var samples: [ImportRecord] = []
     private(set) var keys: KeyCount = KeyCount()
     /// The counted rows, if they could all be kept.
     private(set) var cache: RecordCache? = RecordCache()
-
-    init(limits: RecordLimits, isForAllSites: Bool, comparesValues: Bool) {
-        (self.limits, self.isForAllSites) = (limits, isForAllSites)
-        self.comparesValues = comparesValues
-    }
 
     /// Throws at the first row that cannot be written.
     mutating func read(_ source: ImportSource, progress: (_ rows: Int) -> Void) throws {

@@ -4,6 +4,7 @@ import ArgumentParser
 import MeshAPI
 import MeshClient
 import MeshCrypto
+import MeshReplication
 import MeshTable
 import MeshTableIO
 
@@ -80,9 +81,12 @@ struct Import: AsyncParsableCommand {
             let input = try TableFile(file, options: try table.options())
             let client = try connection.client()
             let (policy, obstacle) = try await destination(client)
-            if let obstacle { Console.report(DryRunSupport.caveat(obstacle)) }
             var declarations = NamespaceDeclarations()
-            if obstacle == nil {
+            if let obstacle {
+                Console.report(
+                    "\(obstacle), so only the file is checked, not the namespace's rules and schema, the grants or the stored keys"
+                )
+            } else {
                 try await declarations.read(
                     namespace, at: client, includesIndex: try types.options().infers)
             }
@@ -114,7 +118,12 @@ struct Import: AsyncParsableCommand {
                     "cannot read the merge kind of \(namespace): it does not exist, or these credentials do not show it; rows already imported from this file will not be written again"
                 )
             }
-            return (policy, dryRun ? try await DryRunSupport.obstacle(at: client) : nil)
+            guard dryRun, let token = try await client.caller().token else { return (policy, nil) }
+            // A reserved name, such as `_operator`, grants no writes to an application's records.
+            let isReadOnly: Bool = token.allow.allSatisfy {
+                $0.hasPrefix("_") || AppGrant($0)?.right == .read
+            }
+            return (policy, isReadOnly ? "these credentials are read-only" : nil)
         } catch ClientError.unreachable where dryRun {
             return (nil, "cannot reach the server")
         } catch let problem as Problem where dryRun && problem.code == ErrorCode.locked.rawValue {

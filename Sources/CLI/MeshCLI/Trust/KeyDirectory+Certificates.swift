@@ -16,7 +16,6 @@ extension KeyDirectory {
     ) async throws -> (newest: Certificate, all: [Certificate]) {
         let root = try root()
         let view = try await client.certificates(subject)
-        var newest: Certificate?
         var all: [Certificate] = []
         for text in view.certificates {
             guard let bytes = Hex.decode(text) else {
@@ -28,16 +27,13 @@ extension KeyDirectory {
                     "the certificate that the server returned for '\(subject)' failed verification: \(error)"
                 )
             }
-            let ticket = certificate.ticket
             all.append(certificate)
-            if let newest, newest.node != certificate.node {
+            guard certificate.node == all[0].node else {
                 throw Failure(
                     "the server returned certificates of two different servers; nothing was done")
             }
-            if newest.map({ $0.ticket.serial.lexicographicallyPrecedes(ticket.serial) }) ?? true {
-                newest = certificate
-            }
         }
+        let newest = all.max { $0.ticket.serial.lexicographicallyPrecedes($1.ticket.serial) }
         guard let newest else {
             throw Failure("the server returned no certificate for '\(subject)'")
         }

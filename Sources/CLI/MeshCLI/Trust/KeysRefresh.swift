@@ -149,11 +149,10 @@ struct KeysRefresh: AsyncParsableCommand {
     private func missingPublishKeys(
         in folder: KeyDirectory, root: RootDocument, _ client: NodeClient
     ) async throws -> [String] {
-        var problems: [String] = []
         let channels: [String] = try folder.channels()
         guard !channels.isEmpty else { return [] }
         let fleet = try await FleetDelegations(of: channels, at: client, root: root)
-        problems += fleet.gaps
+        var problems: [String] = fleet.gaps
         for channel in channels {
             guard
                 let epoch = fleet.delegations.filter({ $0.channel == channel }).map(\.epoch).max(),

@@ -16,17 +16,16 @@ enum Passphrase {
     /// The passphrase that was last chosen or accepted. New keys are encrypted with it too.
     private static let cached = Mutex<[UInt8]?>(nil)
 
+    /// Whether there is a passphrase file or a terminal.
+    static var isObtainable: Bool { file != nil || Console.isInteractive }
+
     /// Obtains the passphrase for a new key directory.
     ///
     /// - Returns: false if there is neither a passphrase file nor a terminal.
     static func choose() throws -> Bool {
-        if let passphrase = try file.map(read) {
-            cached.withLock { $0 = passphrase }
-            return true
-        }
-        guard Console.isInteractive else { return false }
-        let first = try promptTwice(for: "the keys")
-        cached.withLock { $0 = first }
+        guard isObtainable else { return false }
+        let passphrase: [UInt8] = try file.map(read) ?? promptTwice(for: "the keys")
+        cached.withLock { $0 = passphrase }
         return true
     }
 

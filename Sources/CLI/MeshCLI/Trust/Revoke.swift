@@ -175,8 +175,7 @@ struct Revoke: KeyedCommand {
     private func show(_ plan: RevocationPlanView, of target: Certificate) {
         Console.line("Writes that will be kept, according to the connected server:")
         // A server has a log for each scope and writer generation, so they are summed by scope.
-        let rows = Dictionary(grouping: plan.logs, by: \.scope).sorted { $0.key < $1.key }.map {
-            scope, logs in
+        let rows = Dictionary(grouping: plan.logs, by: \.scope).sortedByKey.map { scope, logs in
             let (through, known) = (
                 Console.saturatingSum(logs.map(\.through)), Console.saturatingSum(logs.map(\.known))
             )
@@ -205,12 +204,9 @@ struct Revoke: KeyedCommand {
                 "! the connected server does not replicate \(plan.unheld.joined(separator: ", ")): everything that \(name) wrote there will be discarded; use a central server or a server of \(site) instead (--url)"
             )
         }
-        if plan.logs.contains(where: { $0.through < $0.known }) {
-            warn("! acknowledged records will be discarded")
-        }
-        let truncatedScopes = plan.logs.filter { $0.through < $0.known }.compactMap {
-            Scope($0.scope)
-        }
+        let truncated = plan.logs.filter { $0.through < $0.known }
+        if !truncated.isEmpty { warn("! acknowledged records will be discarded") }
+        let truncatedScopes = truncated.compactMap { Scope($0.scope) }
         if truncatedScopes.contains(where: {
             [AppToken.namespace, NamespacePolicy.meshNamespace].contains($0.namespace)
         }) {

@@ -122,10 +122,7 @@ struct TLSAuthority {
             let other = try folder.encryptedKeyName()
         else { return }
         let path = "\(folder.path)/tls.key"
-        guard
-            ProcessInfo.processInfo.environment[Passphrase.variable] != nil
-                || Console.isInteractive
-        else {
+        guard Passphrase.isObtainable else {
             Console.report("! \(path) is not encrypted; run this on a terminal to encrypt it")
             return
         }

@@ -26,7 +26,10 @@ struct TextTable {
         self.showsHeader = showsHeader
         columns = header.enumerated().map { index, title in
             let cells: [String] = rows.map { index < $0.count ? $0[index].visible : "" }
-            return Column(title: title.visible, cells: cells, width: 0)
+            let width: Int = cells.reduce(showsHeader ? title.visible.displayWidth : 0) {
+                max($0, $1.displayWidth)
+            }
+            return Column(title: title.visible, cells: cells, width: width)
         }
     }
 
@@ -39,7 +42,6 @@ struct TextTable {
 
     /// Fits the terminal and omits nothing: the last column wraps, or each row becomes a paragraph.
     func completeLines(on terminal: Terminal) -> [String] {
-        let columns: [Column] = measured()
         if Self.leastWidth(of: columns) <= terminal.width { return grid(columns, on: terminal) }
         return rows.flatMap { paragraph(ofRow: $0, on: terminal) }
     }
@@ -48,7 +50,7 @@ struct TextTable {
     ///
     /// - Parameter optional: the titles of the columns to hide first, in that order.
     func compactLines(on terminal: Terminal, optional: [String]) -> [String] {
-        var shown: [Column] = measured()
+        var shown: [Column] = columns
         var hidden: [String] = []
         let blank: [Column] = shown.dropFirst().filter { $0.cells.allSatisfy(["", "-"].contains) }
         for title in blank.reversed().map(\.title) + optional
@@ -78,16 +80,6 @@ struct TextTable {
         let note: String = "(-o wide shows \(omitted.joined(separator: " and ")))"
         return grid(shown, on: terminal)
             + note.wrapped(to: terminal.width).map { terminal.styled($0, .faint) }
-    }
-
-    private func measured() -> [Column] {
-        columns.map { column in
-            var sized: Column = column
-            sized.width = column.cells.reduce(showsHeader ? column.title.displayWidth : 0) {
-                max($0, $1.displayWidth)
-            }
-            return sized
-        }
     }
 
     /// The width of a grid whose last column wraps and whose others are at most `limit` wide.
