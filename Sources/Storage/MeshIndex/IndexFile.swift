@@ -45,6 +45,18 @@ struct IndexFile {
         for suffix in ["", "-wal", "-shm"] { unlink(path + suffix) }
     }
 
+    /// Creates empty tables, and lists them in the catalogue as incomplete.
+    static func add(
+        _ name: String, _ definition: IndexDefinition, audience: String, in db: Database
+    ) throws -> IndexTables {
+        try db.run(
+            "INSERT INTO namespace VALUES(NULL, ?, ?, ?, 0)", .text(name),
+            .bytes(definition.encoded), .text(audience))
+        let tables = IndexTables(number: db.lastInsertedRowID, definition, audience: audience)
+        try tables.create(db)
+        return tables
+    }
+
     static func drop(_ whereClause: String, _ values: [SQLValue] = [], in db: Database) throws {
         for (_, tables) in try catalogue(whereClause, values, in: db) { try tables.drop(db) }
         try db.run("DELETE FROM namespace \(whereClause)", list: values)

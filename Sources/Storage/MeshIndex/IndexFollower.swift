@@ -211,13 +211,7 @@ package final class IndexFollower: Sendable {
         let tables: IndexTables = try database.write { db in
             // A build that failed on a full disk may have left tables too.
             try IndexFile.drop("WHERE name = ?", [.text(namespace)], in: db)
-            try db.run(
-                "INSERT INTO namespace VALUES(NULL, ?, ?, ?, 0)", .text(namespace),
-                .bytes(spec.definition.encoded), .text(spec.audience))
-            let tables = IndexTables(
-                number: db.lastInsertedRowID, spec.definition, audience: spec.audience)
-            try tables.create(db)
-            return tables
+            return try IndexFile.add(namespace, spec.definition, audience: spec.audience, in: db)
         }
         replace(
             namespace, with: NamespaceIndex(tables: tables, isComplete: false, position: position))

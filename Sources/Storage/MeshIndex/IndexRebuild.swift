@@ -67,13 +67,7 @@ package struct IndexRebuild {
         try database.write { db in
             // An outage may have interrupted an earlier rebuild.
             try IndexFile.drop("WHERE name LIKE '% rebuild%'", in: db)
-            try db.run(
-                "INSERT INTO namespace VALUES(NULL, ?, ?, ?, 0)", .text(spareName),
-                .bytes(old.definition.encoded), .text(old.audience))
-            let new = IndexTables(
-                number: db.lastInsertedRowID, old.definition, audience: old.audience)
-            try new.create(db)
-            return new
+            return try IndexFile.add(spareName, old.definition, audience: old.audience, in: db)
         }
     }
 

@@ -57,11 +57,9 @@ package struct IndexScrub: Sendable {
 
     private static func load(_ db: Database) throws -> ErasureMarks {
         try db.execute(sql: schema)
-        var marks: ErasureMarks = [:]
-        try db.each("SELECT namespace, mark FROM erased") { row in
-            marks[row["namespace"].text] = row["mark"].bytes
-            return true
+        let marks = try db.rows("SELECT namespace, mark FROM erased") {
+            ($0["namespace"].text, $0["mark"].bytes)
         }
-        return marks
+        return Dictionary(marks) { _, last in last }
     }
 }

@@ -121,9 +121,7 @@ struct IndexWriter {
         }
         if !changed.isEmpty { try db.run(lastUpdate.sql, list: changed.map { new[$0] } + [id]) }
         for (table, rows) in zip(children, try childRows(of: extract)) {
-            let stored: [Row] = try db.rows(table.select, id) { row in
-                (0..<row.count).map { row[$0].value }
-            }
+            let stored: [Row] = try db.rows(table.select, id) { $0.indexRow }
             if stored == rows { continue }
             try db.run(table.delete, id)
             for row in rows { try insert(table.insertionTarget, [id] + row) }

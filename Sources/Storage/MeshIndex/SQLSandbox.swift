@@ -3,6 +3,7 @@
 internal import CSQLite
 internal import Glibc
 internal import MeshBasics
+internal import MeshCore
 internal import MeshCrypto
 internal import MeshQuery
 
@@ -71,10 +72,7 @@ final class SQLSandbox {
         _ path: String, _ indexes: [String: IndexTables], adding builtIn: [FieldPath] = [],
         within time: Duration
     ) throws {
-        let (seconds, atto) = time.components
-        deadline =
-            Self.clock + UInt64(clamping: seconds) * 1_000_000_000
-            + UInt64(clamping: atto / 1_000_000_000)
+        deadline = Self.clock + UInt64(clamping: time.nanoseconds)
         let code = sqlite3_open_v2(path, &connection, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI, nil)
         guard code == SQLITE_OK else { throw lastError() }
         // This must come first, because changing it drops all temporary views.
@@ -126,10 +124,7 @@ final class SQLSandbox {
         var name = view.name.lowercased().hasPrefix("sqlite_") ? "_\(view.name)" : view.name
         while views[name.lowercased()] != nil { name += "_" }
         views[name.lowercased()] = view
-        let secretView =
-            "_"
-            + Sodium.random(16).map { String($0 >> 4, radix: 16) + String($0 & 15, radix: 16) }
-            .joined()
+        let secretView = "_" + Hex.encode(Sodium.random(16))
         secretViews.insert(secretView)
         try run("CREATE TEMP VIEW \(secretView) AS \(view.select)")
         try run("CREATE TEMP VIEW \(SQLView.quoted(name)) AS SELECT * FROM \(secretView)")
