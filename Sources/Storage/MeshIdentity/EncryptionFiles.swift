@@ -41,8 +41,8 @@ extension DataDirectory {
 
     /// The last known addresses of the servers that hold the key in escrow.
     package func escrowAddresses() -> [Address] {
-        let text = (try? text(of: escrowFile)) ?? nil
-        return (text ?? "").split(separator: "\n").compactMap { Address(String($0)) }
+        let text = (try? text(of: escrowFile)) ?? ""
+        return text.split(separator: "\n").compactMap { Address(String($0)) }
     }
 
     package func remember(escrowAt address: Address) throws {

@@ -12,8 +12,6 @@ package struct StreamChunk: Sendable {
     package var messages: [CommitsMessage] = []
     /// Nil at the end of the stream.
     package var rest: StreamRequest?
-
-    package init(messages: [CommitsMessage] = []) { self.messages = messages }
 }
 
 /// Reads the commits that a peer has requested, one chunk at a time.

@@ -15,12 +15,8 @@ package struct EscrowedKeys: Sendable {
     /// attacker with a copy of the server's disk cannot evict the real one.
     package static let perNodeMax = 4
 
-    private let localState: any LocalStateStore
-    private let cipher: StorageCipher?
-
-    init(_ localState: any LocalStateStore, _ cipher: StorageCipher?) {
-        (self.localState, self.cipher) = (localState, cipher)
-    }
+    let localState: any LocalStateStore
+    let cipher: StorageCipher?
 
     package func save(_ key: Bytes32, of node: NodeID) throws {
         let hash = StorageCipher.keyID(of: key)

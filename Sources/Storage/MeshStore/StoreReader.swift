@@ -99,7 +99,7 @@ package final class StoreReader: Sendable {
     package var readers: ReaderPool { records.readers }
     /// Nil if the files belong to a database server.
     package var pages: (any PageMaintenance)? { records as? any PageMaintenance }
-    package var escrowedKeys: EscrowedKeys { EscrowedKeys(localState, cipher) }
+    package var escrowedKeys: EscrowedKeys { EscrowedKeys(localState: localState, cipher: cipher) }
     /// Whether the tokens, revocations and policies are known to be complete.
     package var accessScopes: AccessScopes { AccessScopes(store: self) }
     package var certificates: CertificateDirectory { CertificateDirectory(store: self) }

@@ -37,8 +37,8 @@ final class CountCache: Sendable {
                 let growth = committed.outcome.logGrowth.byScope
             else { return state.counts = nil }
             for (scope, count) in growth where count > 0 {
-                let sum = (state.counts?[scope] ?? 0).addingReportingOverflow(count)
-                state.counts?[scope] = sum.overflow ? .max : sum.partialValue
+                let known: UInt64 = state.counts?[scope] ?? 0
+                state.counts?[scope] = known.saturatingAdd(count)
             }
         }
     }

@@ -75,9 +75,7 @@ struct ExpiringKeys: Sendable {
     func expire(_ keys: [Key]) async -> [(KeyName, StoreError?)] {
         await withTaskGroup(of: (KeyName, StoreError?).self) { group in
             for key in keys { group.addTask { (key.name, await delete(key)) } }
-            var results: [(KeyName, StoreError?)] = []
-            for await result in group { results.append(result) }
-            return results
+            return await group.reduce(into: []) { $0.append($1) }
         }
     }
 

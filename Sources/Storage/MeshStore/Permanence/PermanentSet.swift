@@ -43,11 +43,9 @@ struct PermanentSet {
     subscript(record: PermanentRecord) -> Entry? { entries[record.name.scope]?[record.id] }
 
     var changesToSave: [Digest: Entry?] {
-        let postponed: [Digest] = unsaved.filter { $0.value == nil }.keys.sorted()
-            .dropFirst(Self.deletionsPerSave).map { $0 }
-        var changes: [Digest: Entry?] = unsaved
-        for id in postponed { changes.removeValue(forKey: id) }
-        return changes
+        let deletions: [Digest] = unsaved.filter { $0.value == nil }.keys.sorted()
+        let postponed: Set<Digest> = Set(deletions.dropFirst(Self.deletionsPerSave))
+        return unsaved.filter { !postponed.contains($0.key) }
     }
 
     func all(in scope: Scope) -> [Entry] {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshContent
 package import MeshCore
 package import MeshReplication
 package import MeshRules
@@ -114,9 +113,7 @@ package struct FleetChanges: Sendable {
         return store.fleetCache.state.withLock { state in changes.filter { state.insert($0) } }
     }
 
-    package static func receiptScope(of site: String) -> Scope {
-        Scope(namespace: ContentSpecification.statusNamespace, audience: .site(site))
-    }
+    package static func receiptScope(of site: String) -> Scope { CopyCodec.statusScope(at: site) }
 
     /// The receipt that a server wrote itself; nil if there is none here.
     package func receipt(of server: Certificate) throws -> FleetReceipt? {

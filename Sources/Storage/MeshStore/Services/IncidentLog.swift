@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshContent
 package import MeshCore
 internal import MeshReplication
 package import MeshRules
@@ -47,7 +46,7 @@ package struct IncidentLog: Sendable {
     package func sites() throws -> [String] { try store.scopes().compactMap(Self.site).sorted() }
 
     package func isWritable(_ site: String) -> Bool {
-        store.fleetConfig.certificate.allows(.write, Self.scope(of: site))
+        store.fleetConfig.certificate.allows(.write, CopyCodec.statusScope(at: site))
     }
 
     package func ticket(of server: NodeID) throws -> Ticket? {
@@ -62,7 +61,7 @@ package struct IncidentLog: Sendable {
     /// The result includes expired incidents, which keep old damage from being reported again.
     package func all(at site: String) throws -> [Incident] {
         let states: [KeyState] = try store.list(
-            Self.scope(of: site), prefix: Array(Incident.keyPrefix.utf8), after: nil,
+            CopyCodec.statusScope(at: site), prefix: Array(Incident.keyPrefix.utf8), after: nil,
             limit: Self.perSiteMax)
         if states.count == Self.perSiteMax {
             store.reportTruncation(of: "incidents of \(site)", at: Self.perSiteMax)
@@ -75,11 +74,11 @@ package struct IncidentLog: Sendable {
         changing incident: Incident, at site: String, _ change: (Incident?) -> Incident?
     ) throws -> WriteRequest? {
         let key = try RecordKey(incident.key)
-        let state: KeyState? = try store.get(key, in: Self.scope(of: site))
+        let state: KeyState? = try store.get(key, in: CopyCodec.statusScope(at: site))
         guard let new = change(state.flatMap(Self.incident)) else { return nil }
         let condition: Write.Condition = state.map { .matches([$0.etag]) } ?? .hasNoValue
         return WriteRequest(
-            scope: Self.scope(of: site),
+            scope: CopyCodec.statusScope(at: site),
             writes: [Write(.put, key, body: new.encoded, condition: condition)])
     }
 
@@ -92,12 +91,7 @@ package struct IncidentLog: Sendable {
         return Incident.merged(versions.filter { $0.key == state.key.description })
     }
 
-    private static func scope(of site: String) -> Scope {
-        Scope(namespace: ContentSpecification.statusNamespace, audience: .site(site))
-    }
-
     private static func site(of scope: Scope) -> String? {
-        guard case .site(let site) = scope.audience else { return nil }
-        return scope == Self.scope(of: site) ? site : nil
+        if CopyCodec.isStatus(scope), case .site(let site) = scope.audience { site } else { nil }
     }
 }

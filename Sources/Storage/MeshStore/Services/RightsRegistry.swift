@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshContent
 package import MeshCore
 package import MeshReplication
 package import MeshRules
@@ -167,9 +166,7 @@ package struct RightsRegistry: Sendable {
     // MARK: Releases
 
     /// The scope of this site's releases and custody records.
-    package var rightsScope: Scope {
-        Scope(namespace: ContentSpecification.statusNamespace, audience: .site(store.site))
-    }
+    package var rightsScope: Scope { CopyCodec.statusScope(at: store.site) }
 
     package func request(releasing: [NodeID] = [], endingReleases: [NodeID]) throws -> WriteRequest
     {
