@@ -144,6 +144,7 @@ final class SQLSandbox {
         else { throw lastError() }
         defer { sqlite3_finalize(statement) }
         while sqlite3_step(statement) == SQLITE_ROW { try visit(statement) }
+        guard sqlite3_reset(statement) == SQLITE_OK else { throw lastError() }
     }
 
     /// Rejects a statement whose bytecode opens anything but the permitted tables.
