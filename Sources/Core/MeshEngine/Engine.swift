@@ -170,7 +170,7 @@ package struct Engine {
         guard let link = links[id] else { return enrolment.receive(bytes, on: id, &out) }
         membership.recordTraffic(link.node, now: now)
         do throws(PeerFault) {
-            try route(LinkMessage(fromPeer: bytes), on: link, now)
+            try route(PeerFault.decode(bytes, with: LinkMessage.init(decoding:)), on: link, now)
         } catch {
             links.punish(id, for: error, now: now, &out)
         }

@@ -331,9 +331,9 @@ package enum Notice: Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .linkEnded(let peer, let reason):
-            "The link to \(peer.ticket.site)/\(peer.ticket.node) closed: \(reason)"
+            "The link to \(peer.ticket.fullName) closed: \(reason)"
         case .repaired(let peer, let report):
-            "Anti-entropy with \(peer.ticket.site)/\(peer.ticket.node): \(report)"
+            "Anti-entropy with \(peer.ticket.fullName): \(report)"
         case .forgery(_, _, let cause): cause
         case .fork:
             "Detected a fork: a server signed two commits with the same sequence number, so a copy of it is or was running"
@@ -344,11 +344,11 @@ package enum Notice: Sendable, CustomStringConvertible {
         case .keepAliveShortened(let interval):
             "The link was lost while idle, perhaps to a NAT timeout; pinging every \(interval.components.seconds) s"
         case .keyReleased(let certificate):
-            "Released the encryption key to the locked server \(certificate.ticket.site)/\(certificate.ticket.node)"
+            "Released the encryption key to the locked server \(certificate.ticket.fullName)"
         case .gatewayBypassed(let name, let reason): "Bypassing the gateway \(name): \(reason)"
         case .gatewayRestored(let name): "\(name) works again and is no longer bypassed"
         case .waitsForApproval(let certificate):
-            "\(certificate.ticket.site)/\(certificate.ticket.node) is waiting for approval (run: meshctl approve)"
+            "\(certificate.ticket.fullName) is waiting for approval (run: meshctl approve)"
         }
     }
 }

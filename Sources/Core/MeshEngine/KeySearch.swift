@@ -144,8 +144,7 @@ package struct KeySearch: Sendable {
             isDone = true
             return [.found(key), .send(id, .goodbye), .close(id)]
         case (.noKey(let reason), .key):
-            let ticket = connection.certificate.ticket
-            return note(.refused(reason, by: "\(ticket.site)/\(ticket.node)"))
+            return note(.refused(reason, by: connection.certificate.ticket.fullName))
                 + [.send(id, .goodbye), .close(id)]
         default: return []
         }

@@ -33,10 +33,7 @@ struct Output {
         emit(.close(id, reason: reason))
     }
 
-    mutating func takeEffects() -> [Effect] {
-        defer { effects = [] }
-        return effects
-    }
+    mutating func takeEffects() -> [Effect] { exchange(&effects, with: []) }
 }
 
 /// A peer's misbehaviour, for which the engine may close the link.
@@ -46,8 +43,12 @@ enum PeerFault: Error, Equatable {
     /// A signature does not verify. The link closes if that happens repeatedly.
     case forgery(CloseReason.Forgery, cause: String? = nil)
 
-    static func malformed(_ error: WireError) -> PeerFault {
-        .violation(.malformed(.message, error), .messageMalformed)
+    /// Decodes what a peer has sent. A failure is a violation.
+    static func decode<Value>(
+        _ bytes: [UInt8], with decoder: ([UInt8]) throws(WireError) -> Value,
+        as part: CloseReason.Part = .message, counting event: EngineEvent = .messageMalformed
+    ) throws(PeerFault) -> Value {
+        do { return try decoder(bytes) } catch { throw .violation(.malformed(part, error), event) }
     }
 }
 
@@ -64,16 +65,4 @@ extension CloseReason.Forgery {
 
     /// Whether a sound peer can cause it, because a key rotation has reached only one end.
     package var dependsOnRootKeys: Bool { self == .certificates || self == .revocations }
-}
-
-extension LinkMessage {
-    init(fromPeer bytes: [UInt8]) throws(PeerFault) {
-        do { try self.init(decoding: bytes) } catch { throw .malformed(error) }
-    }
-}
-
-extension ReplicaAck {
-    init(fromPeer bytes: [UInt8]) throws(PeerFault) {
-        do { try self.init(decoding: bytes) } catch { throw .malformed(error) }
-    }
 }

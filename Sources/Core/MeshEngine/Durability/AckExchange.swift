@@ -88,7 +88,7 @@ struct AckExchange {
                 isRevoked: roster.isSelfRevoked, isDeparting: isDeparting,
                 links: links, membership: membership, &out)
         case .ack(let bytes):
-            let ack = try ReplicaAck(fromPeer: bytes)
+            let ack = try PeerFault.decode(bytes, with: ReplicaAck.init(decoding:))
             if responder.isRelaying(ack.log) {
                 return try responder.relay(
                     ack, from: link, isCentral: links.own.ticket.isCentral, membership: membership,
@@ -102,13 +102,11 @@ struct AckExchange {
             else { return }
             requester.receive(ack, from: role, links: links, now: now, &out)
         case .probe(let bytes):
-            let probe: Probe
-            do { probe = try Probe(decoding: bytes) } catch { throw .malformed(error) }
+            let probe: Probe = try PeerFault.decode(bytes, with: Probe.init(decoding:))
             guard isShared(probe.listing.scope) else { return out.count(.ackRequestRefused) }
             probes.receive(probe, on: link, links: links, &out)
         case .probeReply(let bytes):
-            let reply: ProbeReply
-            do { reply = try ProbeReply(decoding: bytes) } catch { throw .malformed(error) }
+            let reply: ProbeReply = try PeerFault.decode(bytes, with: ProbeReply.init(decoding:))
             guard let id = requester.barriers.barrier(awaiting: reply, on: link.id) else {
                 return try probes.relay(reply, from: link, links: links, &out)
             }

@@ -54,8 +54,7 @@ struct AckResponder {
         request bytes: [UInt8], on link: Link, isStoring: Bool, isRevoked: Bool, isDeparting: Bool,
         links: LinkTable, membership: Membership, _ out: inout Output
     ) throws(PeerFault) {
-        let request: AckRequest
-        do { request = try AckRequest(decoding: bytes) } catch { throw .malformed(error) }
+        let request: AckRequest = try PeerFault.decode(bytes, with: AckRequest.init(decoding:))
         let log: LogName = request.log
         // A server asks about its own writes, a gateway also about its neighbours', and a central
         // server about those of the other central servers.

@@ -118,11 +118,11 @@ struct LinkTable {
         _ id: LinkID, _ peer: LinkMachine.Peer, origin: LinkOrigin, now: Instant
     ) -> Link {
         let isSameSite: Bool = peer.certificate.ticket.site == own.ticket.site
-        let link = Link(
-            id: id, peer: withCurrentGroups(peer), origin: origin, since: now,
-            isSameSite: isSameSite,
+        var link = Link(
+            id: id, peer: peer, origin: origin, since: now, isSameSite: isSameSite,
             sharesClients: peer.certificate.ticket.sharesClients(with: own.ticket),
             isMetered: origin.isMetered && !isSameSite)
+        link.peer.certificate = fleet.withCurrentGroups(peer.certificate)
         links[id] = link
         index.add(id, to: link.certificate)
         return link
@@ -188,8 +188,7 @@ struct LinkTable {
         let affectsAll: Bool = onAllLinks || hasChanged(own.ticket.site)
         let affected: [Link] = filter { affectsAll || hasChanged($0.site) }
         for link in affected {
-            let peer: LinkMachine.Peer = withCurrentGroups(link.peer)
-            links[link.id]?.peer = peer
+            links[link.id]?.peer.certificate = fleet.withCurrentGroups(link.certificate)
         }
         return affected.map(\.id)
     }
@@ -198,11 +197,5 @@ struct LinkTable {
     func everShared(on link: Link) -> @Sendable (Scope) -> Bool {
         let ends: [Certificate] = [own, link.certificate].map { fleet.withPastGroups($0) }
         return { scope in ends.allSatisfy { $0.allows(.read, scope) } }
-    }
-
-    private func withCurrentGroups(_ peer: LinkMachine.Peer) -> LinkMachine.Peer {
-        var peer = peer
-        peer.certificate = fleet.withCurrentGroups(peer.certificate)
-        return peer
     }
 }

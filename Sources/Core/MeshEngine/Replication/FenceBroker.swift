@@ -58,8 +58,7 @@ struct FenceBroker {
     {
         switch message {
         case .fence(let number, let bytes):
-            let fence: RequestFence
-            do { fence = try RequestFence(decoding: bytes) } catch { throw .malformed(error) }
+            let fence = try PeerFault.decode(bytes, with: RequestFence.init(decoding:))
             guard link.sharesClients, storingCount < Self.openMax else {
                 return out.send(.fenced(number, false), to: link.id)
             }

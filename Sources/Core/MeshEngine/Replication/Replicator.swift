@@ -467,13 +467,11 @@ struct Replicator {
 
     // MARK: Forks
 
-    mutating func restoreLosingCommits(of authors: [NodeID]) { losingCommits.restore(authors) }
-
     /// Takes the host's inputs that concern only replication.
     mutating func handle(_ input: Input, links: LinkTable, now: Instant) {
         switch input {
         case .syncNow: syncNow()
-        case .hasLosingCommits(let authors): restoreLosingCommits(of: authors)
+        case .hasLosingCommits(let authors): losingCommits.restore(authors)
         default: inclusions.handle(input, links: links, now: now)
         }
     }

@@ -140,8 +140,7 @@ struct RightsBroker {
     mutating func receive(
         request bytes: [UInt8], on link: Link, own: Certificate, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
-        let message: RightsMessage
-        do { message = try RightsMessage(decoding: bytes) } catch { throw .malformed(error) }
+        let message = try PeerFault.decode(bytes, with: RightsMessage.init(decoding:))
         guard link.peer.replicates(message.scope), own.allows(.read, message.scope)
         else { return out.count(.rightsRefused) }
         accept(RightsRequest(message, for: link.node), on: link.id, own: own.node, now: now, &out)
@@ -151,8 +150,7 @@ struct RightsBroker {
         routed bytes: [UInt8], on link: Link, routes: RightsRoutes, now: Instant,
         _ out: inout Output
     ) throws(PeerFault) {
-        var request: RoutedRightsMessage
-        do { request = try RoutedRightsMessage(decoding: bytes) } catch { throw .malformed(error) }
+        var request = try PeerFault.decode(bytes, with: RoutedRightsMessage.init(decoding:))
         let (own, scope) = (routes.links.own, request.message.scope)
         // An edge server of another site may request rights only for its own site. The machine
         // could be stolen, and revoking its certificate would not bring the rights back.

@@ -29,7 +29,9 @@ struct KeyEscrow {
 
     mutating func handle(_ input: Input, links: LinkTable, now: Instant, _ out: inout Output) {
         switch input {
-        case .encrypted(let cipher): setOwnKey(cipher, links: links, &out)
+        case .encrypted(let cipher):
+            state.ownKey = cipher
+            for link in links.sorted { sendOwnKey(with: link, own: links.own, &out) }
         case .keyEscrowed(let id, let keyID):
             if let keyID, links[id] != nil { out.send(.deposited(keyID), to: id) }
         case .escrowedKeyFound(let id, let key):
@@ -37,11 +39,6 @@ struct KeyEscrow {
         case .unlock(let node, let host): unlock(node, host: host, now: now)
         default: break
         }
-    }
-
-    mutating func setOwnKey(_ cipher: StorageCipher, links: LinkTable, _ out: inout Output) {
-        state.ownKey = cipher
-        for link in links.sorted { sendOwnKey(with: link, own: links.own, &out) }
     }
 
     func sendOwnKey(with link: Link, own: Certificate, _ out: inout Output) {

@@ -6,23 +6,11 @@ internal import MeshTrust
 /// Assigns each server name of a site to the node with the newest enrolment ticket for that name.
 /// This is how a replacement takes over from the server that it replaces.
 struct NameHolders {
-    private struct Name: Hashable, CustomStringConvertible {
-        let site: String
-        let server: String
-
-        var description: String { "\(site)/\(server)" }
-
-        init(_ ticket: Ticket) {
-            site = ticket.site
-            server = ticket.node
-        }
-    }
-
     /// The newest ticket that a node has presented. It frees the name of any earlier ticket.
     private struct Claim {
         let serial: [UInt8]
         /// Nil if the ticket was revoked or the name was released.
-        var name: Name?
+        var name: String?
     }
 
     struct Change: Equatable {
@@ -33,10 +21,10 @@ struct NameHolders {
     }
 
     private var claims: [NodeID: Claim] = [:]
-    private var holders: [Name: NodeID] = [:]
+    private var holders: [String: NodeID] = [:]
 
     /// Returns `SITE/NAME`, or nil if the node claims no name.
-    func name(of node: NodeID) -> String? { claims[node]?.name?.description }
+    func name(of node: NodeID) -> String? { claims[node]?.name }
 
     /// The serial of a node's newest ticket. Serials sort by the time of the ticket's creation.
     func serial(of node: NodeID) -> [UInt8]? { claims[node]?.serial }
@@ -52,7 +40,7 @@ struct NameHolders {
         if let known = claims[certificate.node], serial.lexicographicallyPrecedes(known.serial) {
             return change
         }
-        let name = isCancelled ? nil : Name(certificate.ticket)
+        let name = isCancelled ? nil : certificate.ticket.fullName
         if claims[certificate.node]?.name != name { change.reinstated = freeName(certificate.node) }
         claims[certificate.node] = Claim(serial: serial, name: name)
         guard let name else { return change }
@@ -87,6 +75,6 @@ struct NameHolders {
 
     /// The other node that now holds a certificate's name, if there is one.
     func successor(of certificate: Certificate) -> NodeID? {
-        holders[Name(certificate.ticket)].flatMap { $0 == certificate.node ? nil : $0 }
+        holders[certificate.ticket.fullName].flatMap { $0 == certificate.node ? nil : $0 }
     }
 }

@@ -284,9 +284,8 @@ struct AntiEntropy {
     }
 
     private static func decode(_ bytes: [UInt8]) throws(PeerFault) -> SyncMessage {
-        do { return try SyncMessage(decoding: bytes) } catch {
-            throw .violation(.malformed(.turn, error), .syncRefused)
-        }
+        try PeerFault.decode(
+            bytes, with: SyncMessage.init(decoding:), as: .turn, counting: .syncRefused)
     }
 
     // MARK: Ending a round

@@ -73,8 +73,5 @@ struct SyncResponder {
     mutating func ingestedAll() { isIngesting = false }
 
     /// Call this when all requested commits are sent. Returns how many `syncEnd` messages to send.
-    mutating func sentAll() -> Int {
-        defer { endsDue = 0 }
-        return endsDue
-    }
+    mutating func sentAll() -> Int { exchange(&endsDue, with: 0) }
 }

@@ -70,10 +70,8 @@ struct CommitReceiver {
     mutating func receive(
         commits bytes: [UInt8], on link: Link, now: Instant, _ out: inout Output
     ) throws(PeerFault) {
-        let message: CommitsMessage
-        do { message = try CommitsMessage(decoding: bytes) } catch {
-            throw .violation(.malformed(.records, error), .commitsMalformed)
-        }
+        let message: CommitsMessage = try PeerFault.decode(
+            bytes, with: CommitsMessage.init(decoding:), as: .records, counting: .commitsMalformed)
         let isWithinCredit: Bool = states[link.id]?.window.received(bytes.count) == true
         guard isWithinCredit else { throw .violation(.overCredit, .commitsOverCredit) }
         let relay: ReceivedCommits.Sender = link.sharesClients ? .neighbour : .otherSite

@@ -81,8 +81,7 @@ struct ReceiveWindow {
         pending = (pending.messages - 1, pending.bytes - byteCount)
         withheld += byteCount
         guard withheld >= SyncSpecification.creditWithheldMax else { return nil }
-        defer { withheld = 0 }
-        return withheld
+        return exchange(&withheld, with: 0)
     }
 }
 

@@ -23,16 +23,11 @@ package struct PausedLogs: Sendable {
         package let due: Instant
     }
 
-    struct Tuning {
-        var first = Duration.seconds(1)
-        var waitsMax = Duration.seconds(300)
-        var blockedFirst = Duration.seconds(60)
-        var blockedMax = Duration.seconds(3600)
-    }
+    private static let waitsDelays: ClosedRange<Duration> = .seconds(1) ... .seconds(300)
+    private static let blockedDelays: ClosedRange<Duration> = .seconds(60) ... .seconds(3600)
 
     private var entries: [LogName: Entry] = [:]
     private let limit: Int
-    private let tuning = Tuning()
 
     init(limit: Int) { self.limit = limit }
 
@@ -49,19 +44,13 @@ package struct PausedLogs: Sendable {
             return true
         }
         let attempts = (old?.attempts ?? 0) + 1
-        let delay: Duration
-        switch cause {
-        case .waits: delay = Self.backOff(tuning.first, attempts, limit: tuning.waitsMax)
-        case .blocked: delay = Self.backOff(tuning.blockedFirst, attempts, limit: tuning.blockedMax)
-        }
+        let delays: ClosedRange<Duration> =
+            if case .waits = cause { Self.waitsDelays } else { Self.blockedDelays }
+        let delay = min(delays.lowerBound * (1 << min(attempts - 1, 16)), delays.upperBound)
         entries[log] = Entry(
             cause: cause, since: old?.since ?? now, attempts: attempts,
             due: now.advanced(by: delay))
         return true
-    }
-
-    private static func backOff(_ first: Duration, _ attempts: Int, limit: Duration) -> Duration {
-        min(first * (1 << min(attempts - 1, 16)), limit)
     }
 
     /// Resumes a log that has advanced, and the logs that were waiting for it.
