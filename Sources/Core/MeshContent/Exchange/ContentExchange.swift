@@ -403,7 +403,7 @@ package struct ContentExchange: Sendable {
     ) -> StoreResult {
         guard let layout = inProgress[manifest]?.layout else { return .unexpected }
         let chunks = layout.chunks
-        guard bytes.count == indices.reduce(0, { $0 + Int(chunks[$1].byteCount) }) else {
+        guard bytes.count == layout.byteCount(of: indices) else {
             return .corrupt(cause: "chunks of \(layout.manifest.channel) have the wrong length")
         }
         var rest: ArraySlice<UInt8> = bytes[...]

@@ -142,7 +142,9 @@ struct ReleaseDownload {
     mutating func requeue(_ subject: RequestWindow.Request.Subject) {
         switch subject {
         case .manifest: isManifestRequested = false
-        case .chunks(let indices): requeue(chunks: indices)
+        case .chunks(let indices):
+            for chunk in indices where missing.contains(chunk) { unrequested.insert(chunk) }
+            cursor = min(cursor, indices.min() ?? cursor)
         case .patch(let delta, let part):
             if deltas.current?.delta == delta { deltas.current?.requeue(part) }
         }
@@ -155,11 +157,6 @@ struct ReleaseDownload {
             return
         }
         if deltas.current?.recordTimeout(of: part) == true { deltas.endCurrent() }
-    }
-
-    private mutating func requeue(chunks indices: [Int]) {
-        for chunk in indices where missing.contains(chunk) { unrequested.insert(chunk) }
-        cursor = min(cursor, indices.min() ?? cursor)
     }
 }
 

@@ -189,9 +189,7 @@ package struct Release: Hashable, Sendable {
         rollbackOf = try reader.u64()
         let count = Int(try reader.u8())
         guard count <= ContentSpecification.stagesMax else { throw .invalid("stages") }
-        var stages: [Stage] = []
-        for _ in 0..<count { stages.append(try Self.stage(&reader)) }
-        self.stages = stages
+        stages = try (0..<count).map { _ throws(WireError) in try Self.stage(&reader) }
         guard try reader.u8() == 0 else { throw .invalid("extension") }
         try reader.finish()
         guard number.version > 0, Self.isTime(activateAt),
@@ -209,9 +207,7 @@ package struct Release: Hashable, Sendable {
             guard (1...ContentSpecification.stageSitesMax).contains(count) else {
                 throw .invalid("stage")
             }
-            var names: [String] = []
-            for _ in 0..<count { names.append(try reader.name("site")) }
-            return .sites(names)
+            return .sites(try (0..<count).map { _ throws(WireError) in try reader.name("site") })
         case 2: return .group(try reader.name("group"))
         case 3:
             let share = try reader.u8()
@@ -312,7 +308,10 @@ package struct SignedRelease: Hashable, Sendable {
         try Self.verify(
             release, body, signatures: signatures, delegation: delegation, mesh: root.meshID)
         if let presignedRollback {
-            let rollback = try Self.decode(presignedRollback.body)
+            let rollback: Release
+            do { rollback = try Release(decoding: presignedRollback.body) } catch {
+                throw .malformed("release", error)
+            }
             guard
                 rollback.number
                     == ReleaseNumber(
@@ -322,12 +321,6 @@ package struct SignedRelease: Hashable, Sendable {
                 rollback, presignedRollback.body, signatures: presignedRollback.signatures,
                 delegation: delegation,
                 mesh: root.meshID)
-        }
-    }
-
-    private static func decode(_ bytes: [UInt8]) throws(ReleaseError) -> Release {
-        do throws(WireError) { return try Release(decoding: bytes) } catch {
-            throw .malformed("release", error)
         }
     }
 

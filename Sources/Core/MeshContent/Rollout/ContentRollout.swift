@@ -83,10 +83,7 @@ package struct ContentRollout: Sendable {
     private mutating func apply(_ input: RolloutInput, at time: RolloutTime) -> [RolloutEffect] {
         let now = time.monotonic
         switch input {
-        case .records(let records):
-            var effects: [RolloutEffect] = []
-            for record in records { effects += apply(record) }
-            return effects
+        case .records(let records): return records.flatMap { apply($0) }
         case .tick(let peers, let fleet):
             sitePeers = peers
             let pending = pendingStages(at: time)
@@ -193,8 +190,6 @@ private struct StatusReporter: Sendable {
     private var reported: [ChannelProgress] = []
     private var notBefore: Instant?
     private var hasFailed = false
-
-    init() {}
 
     mutating func shouldReport(_ progress: [ChannelProgress], at now: Instant) -> Bool {
         guard hasFailed || progress != reported else { return false }

@@ -24,8 +24,6 @@ struct ReleaseProbe: Sendable {
     private var attempts = 0
     private var failures = 0
 
-    init() {}
-
     /// Starts a run if one is due, and returns whether it did.
     mutating func start(run: UInt64, at now: Instant) -> Bool {
         guard self.run == nil, (nextRun ?? now) <= now else { return false }
