@@ -61,9 +61,7 @@ struct Overlay: Sendable {
         guard node != own, let ringPositions = positions.removeValue(forKey: node) else { return }
         for (ring, position) in ringPositions.enumerated() {
             let index = index(ring, position, node: node)
-            if index < rings[ring].count, rings[ring][index].node == node {
-                rings[ring].remove(at: index)
-            }
+            rings[ring].remove(at: index)
         }
         neighbours = neighbours(of: own)
     }
@@ -76,16 +74,7 @@ struct Overlay: Sendable {
 
     /// Finds by binary search the first entry of a ring that is not before the node's position.
     private func index(_ ring: Int, _ position: UInt64, node: NodeID) -> Int {
-        var (low, high) = (0, rings[ring].count)
-        while low < high {
-            let middle = (low + high) / 2
-            if rings[ring][middle].isBefore(position, node) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
-        return low
+        rings[ring].partitionPoint { !$0.isBefore(position, node) }
     }
 
     /// The neighbours of a node, or those that it would have if it were inserted.
@@ -93,7 +82,6 @@ struct Overlay: Sendable {
         var found: Set<NodeID> = []
         for (ring, position) in hashes(of: node).enumerated() {
             let entries = rings[ring]
-            guard !entries.isEmpty else { continue }
             let index = index(ring, position, node: node)
             let isMember = index < entries.count && entries[index].node == node
             found.insert(entries[(index + entries.count - 1) % entries.count].node)

@@ -210,9 +210,7 @@ package struct Revocation: Hashable, Sendable {
             let cutoff = Cutoff(
                 scope: try reader.scope(), generation: WriterGeneration(try reader.u64()),
                 through: try reader.sequence(), lists: try listIDs(&reader))
-            if let last = list.last {
-                guard last.log < cutoff.log else { throw .unordered("cuts") }
-            }
+            if let last = list.last, last.log >= cutoff.log { throw .unordered("cuts") }
             list.append(cutoff)
         }
         return list

@@ -376,15 +376,13 @@ extension WireWriter {
 
 extension WireReader {
     fileprivate mutating func addresses() throws(WireError) -> [Address] {
-        var list: [Address] = []
-        for _ in 0..<(try count("addresses", limit: LinkMessage.addressesMax)) {
+        try (0..<count("addresses", limit: LinkMessage.addressesMax)).map { _ throws(WireError) in
             let text = String(decoding: try short(), as: UTF8.self)
             guard let address = Address(text), address.description == text else {
                 throw .invalid("address")
             }
-            list.append(address)
+            return address
         }
-        return list
     }
 
     fileprivate mutating func keyRefusal() throws(WireError) -> LinkMessage.KeyRefusal {
@@ -405,11 +403,9 @@ extension WireReader {
     }
 
     fileprivate mutating func certificates(limit: Int) throws(WireError) -> [[UInt8]] {
-        var list: [[UInt8]] = []
-        for _ in 0..<(try count("certificates", limit: limit)) {
-            list.append(try medium("certificate", limit: Certificate.byteCountMax))
+        try (0..<count("certificates", limit: limit)).map { _ throws(WireError) in
+            try medium("certificate", limit: Certificate.byteCountMax)
         }
-        return list
     }
 
     fileprivate mutating func range() throws(WireError) -> ClosedRange<UInt64> {

@@ -78,11 +78,8 @@ enum MultiplexMessage {
             let time: Int = try reader.count("arrival time", limit: 1 << 42)
             message = .received(total, time: .milliseconds(time))
         case .retained:
-            var hashes: [UInt64] = []
-            for _ in 0..<(try reader.count("blocks", limit: blocksMax)) {
-                hashes.append(try reader.u64())
-            }
-            message = .retained(hashes)
+            let count: Int = try reader.count("blocks", limit: blocksMax)
+            message = .retained(try (0..<count).map { _ throws(WireError) in try reader.u64() })
         }
         try reader.finish()
         return message

@@ -46,28 +46,19 @@ package enum Rumour: Hashable, Sendable {
             fields.append(presence.encoded)
             let text = address.map { Array($0.description.utf8) } ?? []
             fields.short(text.count <= MembershipSpecification.addressBytesMax ? text : [])
-        case .suspect(let node, let version, let accuser):
-            tag = .suspect
-            Self.accusation(&fields, node, version: version, accuser: accuser)
-        case .away(let node, let version, let accuser):
-            tag = .away
-            Self.accusation(&fields, node, version: version, accuser: accuser)
+        case .suspect(let node, let version, let accuser),
+            .away(let node, let version, let accuser):
+            tag = if case .suspect = self { .suspect } else { .away }
+            fields.u64(node)
+            fields.u64(version.incarnation)
+            fields.u64(version.counter)
+            fields.u64(accuser)
         case .vouch(let vouch):
             tag = vouch.status == .silent ? .silence : .vouch
             fields.append(vouch.encoded)
         }
         writer.u8(tag.rawValue)
         writer.short(fields.bytes)
-    }
-
-    private static func accusation(
-        _ writer: inout WireWriter, _ node: ShortID, version: Presence.Version,
-        accuser: ShortID
-    ) {
-        writer.u64(node)
-        writer.u64(version.incarnation)
-        writer.u64(version.counter)
-        writer.u64(accuser)
     }
 
     package var byteCount: Int {

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// How durable a write has to be before it is acknowledged.
-package enum AckLevel: Hashable, Sendable {
+///
+/// The cases are declared, and so ordered, from the weakest to the strongest.
+package enum AckLevel: Hashable, Comparable, Sendable {
     /// On the disk of the server that accepted it.
     case local
     /// On the disks of this many servers of the site, including the one that accepted it.
@@ -36,20 +38,6 @@ package enum AckLevel: Hashable, Sendable {
                 (1...Self.serversMax).contains(count), parts[1] == String(count)
             else { return nil }
             self = .site(count)
-        }
-    }
-}
-
-extension AckLevel: Comparable {
-    /// Orders levels from the weakest to the strongest.
-    package static func < (lhs: AckLevel, rhs: AckLevel) -> Bool { lhs.rank < rhs.rank }
-
-    private var rank: Int {
-        switch self {
-        case .local: 0
-        case .site(let count): count
-        case .central: .max - 1
-        case .delivered: .max
         }
     }
 }

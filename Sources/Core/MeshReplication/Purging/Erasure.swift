@@ -63,8 +63,8 @@ package struct Erasure: Hashable, Sendable {
     /// timestamps, since the author's clock may be ahead.
     package let cutoffs: Context
     /// The signed bytes.
-    package let body: [UInt8]
-    private let signer: Bytes32
+    package var body: [UInt8] { document.body }
+    private let document: SignedDocument
     /// The body with its signature.
     package let encoded: [UInt8]
 
@@ -92,38 +92,29 @@ package struct Erasure: Hashable, Sendable {
             verified: SignedDocument(writer.bytes, .erasure, key: key, mesh: mesh).encoded)
     }
 
-    private static func envelope(_ bytes: [UInt8]) throws(WireError) -> SignedDocument {
-        try SignedDocument(decoding: bytes, name: "erasure", limit: byteCountMax)
-    }
-
     package init(decoding bytes: [UInt8], root: RootDocument) throws(TrustError) {
-        let envelope: SignedDocument
         do throws(WireError) {
-            envelope = try Self.envelope(bytes)
             try self.init(verified: bytes)
         } catch {
             throw .malformed("erasure", error)
         }
-        _ = try envelope.verify(
+        _ = try document.verify(
             "erasure", .erasure, by: .enrol, root: root, unknown: .unknownEnrolKey)
     }
 
     /// Decodes an erasure without checking its signature, which must have been verified before.
     package init(verified bytes: [UInt8]) throws(WireError) {
-        let envelope = try Self.envelope(bytes)
-        (body, signer, encoded) = (envelope.body, envelope.key, bytes)
-        var reader = WireReader(body)
+        document = try SignedDocument(decoding: bytes, name: "erasure", limit: Self.byteCountMax)
+        encoded = bytes
+        var reader = WireReader(document.body)
         guard try reader.u8() == 1 else { throw .invalid("erasure version") }
         scope = try reader.scope()
         guard !scope.isBuiltIn else { throw .invalid("scope") }
         before = try reader.u64()
         // The time must fit a `HybridTime`, which shifts it left by 16 bits, with a bit to spare.
         guard before < UInt64.max >> 17 else { throw .invalid("time") }
-        var targets: [Target] = []
-        for _ in 0..<(try reader.count("targets", limit: Self.targetsMax)) {
-            targets.append(try Target(from: &reader))
-        }
-        self.targets = targets
+        let count: Int = try reader.count("targets", limit: Self.targetsMax)
+        targets = try (0..<count).map { _ throws(WireError) in try Target(from: &reader) }
         cutoffs = try Context(from: &reader)
         guard cutoffs.dots.count <= Self.cutoffsMax else {
             throw .tooLong("places", cutoffs.dots.count, limit: Self.cutoffsMax)
@@ -146,6 +137,6 @@ package struct Erasure: Hashable, Sendable {
 
     /// Whether its signing key is current, or it was put on the allowlist when the key was retired.
     package func isValid(under root: RootDocument) -> Bool {
-        root.status(of: signer, as: .enrol, of: body, for: .erasure) == .trusted
+        root.status(of: document.key, as: .enrol, of: body, for: .erasure) == .trusted
     }
 }

@@ -46,11 +46,8 @@ package struct Reassertion: Hashable, Sendable {
             var reader = WireReader(bytes)
             original = try Self.write(&reader)
             depth = try reader.u8()
-            var list: [Write] = []
-            for _ in 0..<(try reader.count("overruled writes", limit: Self.staleWritesMax)) {
-                list.append(try Self.write(&reader))
-            }
-            staleWrites = list
+            let count: Int = try reader.count("overruled writes", limit: Self.staleWritesMax)
+            staleWrites = try (0..<count).map { _ throws(WireError) in try Self.write(&reader) }
             try reader.finish()
         } catch { return nil }
     }

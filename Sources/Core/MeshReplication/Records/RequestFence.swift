@@ -43,12 +43,10 @@ package struct RequestFence: Hashable, Sendable {
         requestID = try reader.take(RequestInfo.byteCount)
         fingerprint = RequestFingerprint(bits: try reader.u64())
         guard let reason = Reason(rawValue: try reader.u8()) else { throw .invalid("reason") }
-        var scopes: [Scope] = []
-        for _ in 0..<(try reader.count("scopes", limit: Self.scopesMax)) {
-            scopes.append(try reader.scope())
-        }
-        guard !scopes.isEmpty else { throw .invalid("scopes") }
+        self.reason = reason
+        let count: Int = try reader.count("scopes", limit: Self.scopesMax)
+        guard count > 0 else { throw .invalid("scopes") }
+        scopes = try (0..<count).map { _ throws(WireError) in try reader.scope() }
         try reader.finish()
-        (self.reason, self.scopes) = (reason, scopes)
     }
 }

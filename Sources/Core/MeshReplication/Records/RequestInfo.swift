@@ -41,11 +41,8 @@ package struct RequestInfo: Hashable, Sendable {
             id = try reader.take(Self.byteCount)
             index = Int(try reader.u16())
             count = Int(try reader.u16())
-            let flags = try reader.u8()
-            guard flags <= 1, (1...Self.writesMax).contains(count), index < count else {
-                return nil
-            }
-            isNew = flags == 1
+            isNew = try reader.flag("new")
+            guard (1...Self.writesMax).contains(count), index < count else { return nil }
             try reader.finish()
         } catch { return nil }
     }
@@ -55,7 +52,7 @@ package struct RequestInfo: Hashable, Sendable {
         writer.append(id)
         writer.u16(UInt16(index))
         writer.u16(UInt16(count))
-        writer.u8(isNew ? 1 : 0)
+        writer.flag(isNew)
         return Extensions.Field(tag: Self.tag, bytes: writer.bytes)
     }
 }

@@ -129,12 +129,10 @@ package struct AppGrant: Hashable, Sendable {
     }
 
     static func list(from reader: inout WireReader) throws(WireError) -> [AppGrant] {
-        var grants: [AppGrant] = []
-        for _ in 0..<(try reader.count("grants", limit: AppToken.grantsMax)) {
+        try (0..<reader.count("grants", limit: AppToken.grantsMax)).map { _ throws(WireError) in
             let grant = try AppGrant(from: &reader)
-            grants.append(grant.carried ?? grant)
+            return grant.carried ?? grant
         }
-        return grants
     }
 }
 

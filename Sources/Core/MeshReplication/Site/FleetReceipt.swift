@@ -25,9 +25,7 @@ package struct FleetReceipt: Equatable, Sendable {
         var reader = WireReader(bytes)
         guard try reader.u8() == 1 else { throw .invalid("fleet receipt version") }
         (groups, seeds) = (try reader.bytes32(), try reader.bytes32())
-        let flag = try reader.u8()
-        guard flag <= 1 else { throw .invalid("seed state") }
-        keepsPreviousSeeds = flag == 1
+        keepsPreviousSeeds = try reader.flag("seed state")
         try reader.finish()
     }
 
@@ -44,7 +42,7 @@ package struct FleetReceipt: Equatable, Sendable {
         writer.u8(1)
         writer.append(groups)
         writer.append(seeds)
-        writer.u8(keepsPreviousSeeds ? 1 : 0)
+        writer.flag(keepsPreviousSeeds)
         return writer.bytes
     }
 }

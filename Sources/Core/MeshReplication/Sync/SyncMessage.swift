@@ -144,13 +144,13 @@ extension SyncPart {
             writer.u8(Tag.authors.rawValue)
             writer.count(scope)
             writer.path(path)
-            writer.u8(isResponse ? 1 : 0)
+            writer.flag(isResponse)
             writer.count(entries.count)
             for entry in entries {
                 writer.u48(entry.tag)
                 writer.varint(entry.frontier)
                 writer.u48(entry.hash)
-                writer.u8(entry.isPaused ? 1 : 0)
+                writer.flag(entry.isPaused)
             }
         case .branches(let scope, let path, let hashes):
             writer.u8(Tag.branches.rawValue)
@@ -243,20 +243,18 @@ extension SyncPart {
     private static func authors(_ reader: inout WireReader) throws(WireError) -> SyncPart {
         let scope = try reader.scopeIndex()
         let path = try reader.path()
-        let flag = try reader.u8()
-        guard flag <= 1 else { throw .invalid("answer flag") }
+        let isResponse: Bool = try reader.flag("answer flag")
         var entries: [AuthorEntry] = []
         for _ in 0..<(try reader.count("authors", limit: SyncSpecification.entriesMax)) {
             let tag = try reader.u48()
             let frontier = try reader.varint()
             guard frontier <= Dot.sequenceMax else { throw .invalid("frontier") }
             let hash = try reader.u48()
-            let pausedFlag = try reader.u8()
-            guard pausedFlag <= 1 else { throw .invalid("flag of a log") }
+            let isPaused: Bool = try reader.flag("flag of a log")
             entries.append(
-                AuthorEntry(tag: tag, frontier: frontier, hash: hash, isPaused: pausedFlag == 1))
+                AuthorEntry(tag: tag, frontier: frontier, hash: hash, isPaused: isPaused))
         }
-        return .authors(scope: scope, path: path, isResponse: flag == 1, entries)
+        return .authors(scope: scope, path: path, isResponse: isResponse, entries)
     }
 
     private static func subtrees(_ reader: inout WireReader) throws(WireError) -> SyncPart {

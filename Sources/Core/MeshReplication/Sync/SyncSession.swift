@@ -410,8 +410,5 @@ extension SyncSession {
 
 extension UInt64 {
     /// Saturates, because the peer controls the operand.
-    fileprivate mutating func addSaturating(_ more: UInt64) {
-        let (sum, overflow) = addingReportingOverflow(more)
-        self = overflow ? .max : sum
-    }
+    fileprivate mutating func addSaturating(_ more: UInt64) { self = saturatingAdd(more) }
 }

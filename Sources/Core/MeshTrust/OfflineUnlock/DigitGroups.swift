@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshCore
+
 /// Writes bytes as groups of six digits for reading aloud. Each group has its own check, so that an
 /// error names the group to repeat. See the article `OfflineUnlock`.
 package struct DigitGroups: Sendable {
@@ -64,21 +66,15 @@ package struct DigitGroups: Sendable {
     /// Splits the digits into groups. If their total is wrong, it follows the typed spacing, so
     /// that the error can name the group with the missing or extra digit.
     private func groups(in text: String) throws(Typo) -> [[Int]] {
-        var typed: [[Int]] = []
-        for word in text.unicodeScalars.split(whereSeparator: Self.isSeparator) {
-            var digits: [Int] = []
-            for scalar in word { digits.append(try Self.digit(scalar)) }
-            typed.append(digits)
-        }
+        let words = text.unicodeScalars.split(whereSeparator: Self.isSeparator)
+        let typed: [[Int]] = try words.map { word throws(Typo) in try word.map(Self.digit) }
         let all: [Int] = Array(typed.joined())
         let expected: Int = remainders.count * Self.width
         guard all.count == expected else {
             if typed.count == remainders.count { return typed }
             throw .length(all.count, expected: expected)
         }
-        return stride(from: 0, to: expected, by: Self.width).map {
-            Array(all[$0...].prefix(Self.width))
-        }
+        return all.chunks(of: Self.width).map { Array($0) }
     }
 
     private static func isSeparator(_ scalar: Unicode.Scalar) -> Bool {
