@@ -268,7 +268,7 @@ targets += [
     unit.tests("MeshQueryTests", ["MeshCore", "MeshQuery"]),
     unit.tests("MeshBackupTests", ["MeshBackup"]),
     unit.tests("MeshTableTests", ["MeshTable", "MeshTableIO"]),
-    unit.tests("MeshBridgeCoreTests", ["MeshAPI", "MeshBridgeCore"]),
+    unit.tests("MeshBridgeCoreTests", ["MeshAPI", "MeshBridgeCore", "MeshCore"]),
     unit.tests("MeshTrustTests", list(fixtures, ["CSodium"])),
     unit.tests("MeshReplicationTests", fixtures),
     unit.tests("MeshMembershipTests", list(fixtures, ["MeshMembership"])),

@@ -97,6 +97,9 @@ public struct Scope: Hashable, Comparable, Sendable {
     /// Whether the namespace belongs to the system instead of an application.
     public var isBuiltIn: Bool { namespace.utf8.first == UInt8(ascii: "_") }
 
+    /// The site, if the audience is a single one.
+    package var siteName: String? { if case .site(let name) = audience { name } else { nil } }
+
     /// Orders by namespace, then audience.
     public static func < (lhs: Scope, rhs: Scope) -> Bool {
         lhs.namespace != rhs.namespace

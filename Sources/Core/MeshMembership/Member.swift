@@ -91,6 +91,9 @@ package struct Member: Sendable {
     func wasHeard(within interval: Duration, now: Instant) -> Bool {
         lastHeard.map { now.since($0) < interval } ?? false
     }
+
+    /// Whether the member has left the mesh or was revoked, as opposed to being unreachable.
+    package var isFormer: Bool { state == .left || state == .revoked }
 }
 
 /// Work that `Membership` asks its owner to do.

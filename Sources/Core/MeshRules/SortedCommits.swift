@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshCore
 internal import MeshReplication
 
 /// The commits of one log, sorted by their first sequence number.
@@ -8,28 +9,18 @@ internal import MeshReplication
 extension [StoredCommit] {
     /// Commits of one log do not overlap, so they are sorted by their last sequence number too.
     func overlapping(_ range: ClosedRange<UInt64>) -> [StoredCommit] {
-        let start = partitionPoint { $0.last >= range.lowerBound }
+        let start = partitionPoint { $0.header.last >= range.lowerBound }
         return Array(self[start...].prefix { $0.header.first <= range.upperBound })
     }
 
     /// Inserts a commit, or replaces the one with the same first sequence number.
     mutating func put(_ commit: StoredCommit) {
         remove(first: commit.header.first)
-        insert(commit, at: partitionPoint { $0.first > commit.header.first })
+        insert(commit, at: partitionPoint { $0.header.first > commit.header.first })
     }
 
     mutating func remove(first: UInt64) {
-        let index = partitionPoint { $0.first >= first }
+        let index = partitionPoint { $0.header.first >= first }
         if index < count, self[index].header.first == first { remove(at: index) }
-    }
-
-    /// The first index at which a condition holds that also holds for all later commits.
-    private func partitionPoint(_ holds: (CommitHeader) -> Bool) -> Int {
-        var (low, high) = (0, count)
-        while low < high {
-            let middle = (low + high) / 2
-            if holds(self[middle].header) { high = middle } else { low = middle + 1 }
-        }
-        return low
     }
 }

@@ -56,12 +56,8 @@ package struct Allowlist: Hashable, Sendable {
     package var count: Int { encoded.count / 32 }
 
     package func contains(_ entry: Digest) -> Bool {
-        var (low, high): (Int, Int) = (0, count)
-        while low < high {
-            let middle: Int = (low + high) / 2
-            if self[middle] < entry { low = middle + 1 } else { high = middle }
-        }
-        return low < count && self[low] == entry
+        let index: Int = (0..<count).partitionPoint { self[$0] >= entry }
+        return index < count && self[index] == entry
     }
 
     package var entries: [Digest] { (0..<count).map { self[$0] } }

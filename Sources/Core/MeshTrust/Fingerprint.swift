@@ -38,8 +38,6 @@ package struct Fingerprint: Hashable, Sendable {
 extension Fingerprint: CustomStringConvertible {
     /// Groups of four characters, for reading aloud.
     package var description: String {
-        let all = Array(characters)
-        return stride(from: 0, to: all.count, by: 4)
-            .map { String(all[$0..<min($0 + 4, all.count)]) }.joined(separator: "-")
+        Array(characters).chunks(of: 4).map { String($0) }.joined(separator: "-")
     }
 }

@@ -32,9 +32,8 @@ package struct Inventory: Sendable {
     /// - Returns: no lists if there are too many commits.
     package static func lists(of commits: [Digest]) -> [[UInt8]] {
         guard commits.count <= commitsMax * listsMax else { return [] }
-        return stride(from: 0, to: commits.count, by: commitsMax).map { start in
-            commits[start..<min(start + commitsMax, commits.count)].map(prefix)
-                .sorted { $0.lexicographicallyPrecedes($1) }.flatMap(\.self)
+        return commits.chunks(of: commitsMax).map { chunk in
+            chunk.map(prefix).sorted { $0.lexicographicallyPrecedes($1) }.flatMap(\.self)
         }
     }
 
@@ -50,16 +49,9 @@ package struct Inventory: Sendable {
         func entry(_ index: Int) -> ArraySlice<UInt8> {
             list[(index * idByteCount)..<((index + 1) * idByteCount)]
         }
-        var (low, high) = (0, list.count / idByteCount)
-        while low < high {
-            let middle = (low + high) / 2
-            if entry(middle).lexicographicallyPrecedes(id) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
-        return low < list.count / idByteCount && entry(low).elementsEqual(id)
+        let count = list.count / idByteCount
+        let index = (0..<count).partitionPoint { !entry($0).lexicographicallyPrecedes(id) }
+        return index < count && entry(index).elementsEqual(id)
     }
 
     package static func name(of list: [UInt8]) -> [UInt8] {

@@ -55,9 +55,7 @@ package struct TicketFile: Sendable {
         if let provisioning { writer.medium(provisioning.encoded) }
         let checksum = Blake2b.hash(writer.bytes).array.prefix(4)
         let characters = Array(Base32.encode(writer.bytes + checksum))
-        let lines = stride(from: 0, to: characters.count, by: 64).map {
-            String(characters[$0..<min($0 + 64, characters.count)])
-        }
+        let lines = characters.chunks(of: 64).map { String($0) }
         return Self.prefix + "\n" + lines.joined(separator: "\n") + "\n"
     }
 

@@ -13,7 +13,7 @@ struct SiteAddresses {
     let writer: StoreWriter
     private var store: StoreReader { writer.reader }
 
-    private var statusScope: Scope { FleetChanges.receiptScope(of: store.site) }
+    private var statusScope: Scope { CopyCodec.statusScope(at: store.site) }
 
     func all() throws -> [NodeID: AppAddresses] {
         try store.cached(from: statusScope) {

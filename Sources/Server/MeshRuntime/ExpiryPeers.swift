@@ -18,7 +18,7 @@ extension ExpiryTurns {
         let ownNode: NodeID = store.identity.certificate.node
         var peers: [String: [Peer]] = [:]
         for (node, member) in members
-        where node != ownNode && member.state != .left && member.state != .revoked {
+        where node != ownNode && !member.isFormer {
             let age: Duration? = syncStates[node]?.lastInSync.map { now.since($0) }
             peers[member.site, default: []].append(
                 Peer(node, isAlive: member.state == .alive, syncAge: age))

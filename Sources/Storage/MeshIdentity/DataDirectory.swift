@@ -304,10 +304,7 @@ package struct DataDirectory: Sendable {
     }
 
     /// The parent directory, or "." for a bare name. Foundation's method traps on one-letter names.
-    package static func folder(of path: String) -> String {
-        guard let slash = path.lastIndex(of: "/") else { return "." }
-        return slash == path.startIndex ? "/" : String(path[..<slash])
-    }
+    package static func folder(of path: String) -> String { DiskSync.parent(of: path) }
 
     /// Writes a file atomically and durably, by syncing a temporary file and renaming it.
     package static func write(_ bytes: [UInt8], to path: String, mode: UInt32) throws {

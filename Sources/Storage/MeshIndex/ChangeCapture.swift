@@ -26,7 +26,7 @@ struct ChangeCapture {
     ) throws {
         guard isCapturing else { return try write() }
         let key: String = "\(key)"
-        let site: String = if case .site(let name) = scope.audience { name } else { "" }
+        let site: String = scope.siteName ?? ""
         let before: [IndexedRow] = try rows(of: key, at: site, in: db)
         try write()
         let after: [IndexedRow] = try rows(of: key, at: site, in: db)

@@ -93,7 +93,7 @@ struct IndexWriter {
     }
 
     private static func rowKey(of name: KeyName) -> [SQLValue] {
-        let site = if case .site(let siteName) = name.scope.audience { siteName } else { "" }
+        let site = name.scope.siteName ?? ""
         return [.text("\(name.key)"), .text(site)]
     }
 

@@ -110,9 +110,7 @@ struct Translation {
     private static func pairings(of lineage: [LineageEntry]) -> [[LineageEntry]] {
         if lineage.count <= CommitHeader.inheritsMax { return [lineage] }
         let half = CommitHeader.inheritsMax / 2
-        let blocks = stride(from: 0, to: lineage.count, by: half).map {
-            Array(lineage[$0...].prefix(half))
-        }
+        let blocks = lineage.chunks(of: half).map { Array($0) }
         return blocks.indices.flatMap { later in blocks[..<later].map { $0 + blocks[later] } }
     }
 

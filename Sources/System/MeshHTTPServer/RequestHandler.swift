@@ -25,6 +25,7 @@ package protocol RequestHandler: Sendable {
 }
 
 extension RequestHandler {
+    package func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {}
     package func didReceiveOtherProtocol(from peer: Peer) {}
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import MeshBridgeCore
+import MeshCore
 import Testing
 
 /// Tests the bridge's MQTT packet codec, and its detection of a second client with the same id.

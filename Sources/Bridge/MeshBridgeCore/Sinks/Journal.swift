@@ -2,6 +2,7 @@
 
 internal import FoundationEssentials
 package import MeshAPI
+internal import MeshCore
 
 /// An entry in the journal of a sink's change feed position: a full snapshot, or one update.
 package struct Checkpoint: Codable, Sendable {
@@ -85,11 +86,5 @@ package struct JournalReader: Sendable {
         do { return try JSONDecoder().decode(Checkpoint.self, from: Data(bytes)) } catch {
             throw BridgeError("the stored progress is corrupt")
         }
-    }
-}
-
-extension Array {
-    package func chunks(of size: Int) -> [ArraySlice<Element>] {
-        stride(from: 0, to: count, by: size).map { self[$0...].prefix(size) }
     }
 }

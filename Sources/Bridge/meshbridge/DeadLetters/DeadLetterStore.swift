@@ -3,6 +3,7 @@
 import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
+import MeshCore
 
 /// Stores one connector's dead letters (messages that it could not deliver) as mesh records. Each
 /// letter has a metadata record, and its payload is split into parts that fit a record.

@@ -4,6 +4,7 @@ import FoundationEssentials
 import MeshBasics
 import MeshBridgeCore
 import MeshClient
+import MeshCore
 import Synchronization
 
 /// The bridge's access to the servers of its site, and to its own namespace there.

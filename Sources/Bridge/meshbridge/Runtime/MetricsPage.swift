@@ -49,7 +49,6 @@ struct MetricsPage: RequestHandler {
 
     func response(for error: any Error) -> Response { Response(status: .badRequest) }
     func decorate(_ response: inout Response, for request: Request) {}
-    func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {}
 
     private var text: String {
         let readings = monitors.all.map(\.reading)

@@ -117,7 +117,3 @@ struct ScopeComparison {
         return (page, listed.next)
     }
 }
-
-extension Scope {
-    var siteName: String? { if case .site(let name) = audience { name } else { nil } }
-}

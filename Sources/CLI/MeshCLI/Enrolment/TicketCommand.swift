@@ -266,9 +266,7 @@ extension KeyDirectory {
     func cancel(_ tickets: [IssuedTicket], reason: String, at client: NodeClient) async throws {
         let (key, mesh) = try revokeKey()
         let now = SigningClock.now
-        let batchSize = Revocation.serialsMax
-        for start in stride(from: 0, to: tickets.count, by: batchSize) {
-            let batch = tickets[start..<min(start + batchSize, tickets.count)]
+        for batch in tickets.chunks(of: Revocation.serialsMax) {
             let revocation = Revocation(
                 of: .zero, created: now, reason: reason, cutoffs: [],
                 serials: batch.map(\.serial), key: key, mesh: mesh)

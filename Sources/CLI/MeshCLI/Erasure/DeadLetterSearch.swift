@@ -39,10 +39,8 @@ struct DeadLetterSearch {
             let prefixes: [String] = letters.flatMap { Self.prefixes(ofLetter: $0.key ?? "") }
             let latestMs: UInt64 = letters.compactMap(\.writtenMs).max() ?? 0
             waiting += letters.count { $0.deleted != true }
-            batches += stride(from: 0, to: prefixes.count, by: Erasure.targetsMax).map {
-                Batch(
-                    matches: matches, prefixes: Array(prefixes[$0...].prefix(Erasure.targetsMax)),
-                    latestMs: latestMs)
+            batches += prefixes.chunks(of: Erasure.targetsMax).map {
+                Batch(matches: matches, prefixes: Array($0), latestMs: latestMs)
             }
         }
         return (batches, waiting)

@@ -142,11 +142,7 @@ struct Erase: KeyedCommand {
 
     private func preview(_ client: NodeClient) async throws -> [Draft] {
         let batches: [[String]?] =
-            prefix != nil
-            ? [nil]
-            : stride(from: 0, to: targets.count, by: Erasure.targetsMax).map {
-                Array(targets[$0...].prefix(Erasure.targetsMax))
-            }
+            prefix != nil ? [nil] : targets.chunks(of: Erasure.targetsMax).map { Array($0) }
         var (drafts, unmatched) = ([Draft](), [String]())
         for batch in batches {
             let selection = ErasureSelection(

@@ -50,8 +50,8 @@ struct RevisionEntry: Codable {
             let packed = DeltaCodec.patch(from: [], to: json, limit: json.count + 1024)
         else { throw Failure("the revision is too large to record") }
         let text: [UInt8] = Array(Data(packed).base64EncodedString().utf8)
-        let pieces: [String] = stride(from: 0, to: text.count, by: Self.partLength).map {
-            String(decoding: text[$0..<min($0 + Self.partLength, text.count)], as: UTF8.self)
+        let pieces: [String] = text.chunks(of: Self.partLength).map {
+            String(decoding: $0, as: UTF8.self)
         }
         let id: String = FleetRevision.hash(pieces)
         let rest: [FleetChange.Setting] = pieces.indices.dropFirst().map {

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshCore
+
 /// Finds the previous versions of a release's files. A wrong guess only makes a patch larger.
 ///
 /// A file with a new path is paired with the removed files whose paths have the most similar words.
@@ -92,18 +94,5 @@ struct FilePairing {
 
     private static func length(of words: [String], notIn others: [String]) -> Int {
         words.reduce(0) { others.contains($1) ? $0 : $0 + $1.utf8.count }
-    }
-}
-
-extension Array {
-    /// Finds the first index, or the end, from which all elements satisfy the predicate.
-    func partitionPoint(where isPast: (Element) -> Bool) -> Int {
-        var range: Range<Int> = indices
-        while !range.isEmpty {
-            let middle: Int = range.lowerBound + range.count / 2
-            range =
-                isPast(self[middle]) ? range.lowerBound..<middle : (middle + 1)..<range.upperBound
-        }
-        return range.lowerBound
     }
 }

@@ -5,11 +5,6 @@ internal import MeshLink
 internal import MeshMembership
 internal import MeshTrust
 
-extension Member {
-    /// Whether the member has left the mesh or was revoked, as opposed to being unreachable.
-    var isFormer: Bool { state == .left || state == .revoked }
-}
-
 extension Membership {
     mutating func receive(
         gossip bytes: [UInt8], from peer: NodeID, now: Instant

@@ -152,9 +152,8 @@ struct Gossip: Sendable {
                 rumours += remote.vouches(for: member.node).map(Rumour.vouch)
             }
         }
-        let size: Int = MembershipSpecification.rumoursMax
-        return stride(from: 0, to: rumours.count, by: size).map {
-            .gossip(peer.node, Array(rumours[$0..<min($0 + size, rumours.count)]))
+        return rumours.chunks(of: MembershipSpecification.rumoursMax).map {
+            .gossip(peer.node, Array($0))
         }
     }
 

@@ -94,17 +94,9 @@ enum SchemaValue: Hashable, Sendable {
     /// A member of an object, found by binary search.
     subscript(name: some Collection<UInt8>) -> SchemaValue? {
         guard case .object(let members) = self else { return nil }
-        var (low, high) = (0, members.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if members[middle].name.lexicographicallyPrecedes(name) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
-        return low < members.count && members[low].name.elementsEqual(name)
-            ? members[low].value : nil
+        let index = members.partitionPoint { !$0.name.lexicographicallyPrecedes(name) }
+        return index < members.count && members[index].name.elementsEqual(name)
+            ? members[index].value : nil
     }
 
     /// A short form for messages.

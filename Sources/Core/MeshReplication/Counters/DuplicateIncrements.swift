@@ -74,9 +74,7 @@ package struct DuplicateIncrements: Sendable {
             (hasAllCells || duplicate.generation == author.generation)
                 && !listed(by: duplicate.generation).contains(duplicate.increment)
         }
-        for start in stride(from: 0, to: unlisted.count, by: CounterSpecification.pinnedMax) {
-            listAgain(Array(unlisted[start...].prefix(CounterSpecification.pinnedMax)))
-        }
+        for batch in unlisted.chunks(of: CounterSpecification.pinnedMax) { listAgain(Array(batch)) }
     }
 
     private var ownCells: [CounterCell] {

@@ -27,12 +27,8 @@ struct RecentCommits: Sendable {
 
     func commit(of log: LogName, at sequence: UInt64) -> Entry? {
         guard let list = entries[log] else { return nil }
-        var (low, high) = (list.startIndex, list.endIndex)
-        while low < high {
-            let middle = low + (high - low) / 2
-            if list[middle].header.last < sequence { low = middle + 1 } else { high = middle }
-        }
-        guard low < list.endIndex, list[low].header.range.contains(sequence) else { return nil }
-        return list[low]
+        let index = list.partitionPoint { $0.header.last >= sequence }
+        guard index < list.endIndex, list[index].header.range.contains(sequence) else { return nil }
+        return list[index]
     }
 }

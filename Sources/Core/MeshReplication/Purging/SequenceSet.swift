@@ -16,12 +16,8 @@ package struct SequenceSet: Hashable, Sendable {
     package var last: UInt64 { ranges.last?.upperBound ?? 0 }
 
     package func contains(_ sequence: UInt64) -> Bool {
-        var (low, high) = (0, ranges.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if ranges[middle].upperBound < sequence { low = middle + 1 } else { high = middle }
-        }
-        return low < ranges.count && ranges[low].lowerBound <= sequence
+        let index = ranges.partitionPoint { $0.upperBound >= sequence }
+        return index < ranges.count && ranges[index].lowerBound <= sequence
     }
 
     /// Adds a range that starts no earlier than the last one.

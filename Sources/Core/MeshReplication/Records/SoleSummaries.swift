@@ -19,15 +19,9 @@ struct SoleSummaries: Hashable, Sendable {
     subscript(generation: WriterGeneration) -> WriterGeneration? {
         get {
             if let index = changes.index(forKey: generation) { return changes.values[index] }
-            var low: Int = 0
-            var high: Int = sorted.count
-            while low < high {
-                let middle: Int = (low + high) / 2
-                let entry: Entry = sorted[middle]
-                if entry.generation == generation { return entry.summary }
-                if entry.generation < generation { low = middle + 1 } else { high = middle }
-            }
-            return nil
+            let index: Int = sorted.partitionPoint { $0.generation >= generation }
+            guard index < sorted.count, sorted[index].generation == generation else { return nil }
+            return sorted[index].summary
         }
         set { changes.updateValue(newValue, forKey: generation) }
     }

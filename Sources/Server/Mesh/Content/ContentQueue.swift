@@ -181,7 +181,7 @@ final class ContentQueue: Sendable {
     private func report(_ statuses: [ChannelProgress]) {
         let certificate = store.identity.certificate
         guard let key = try? ChannelProgress.key(of: certificate.node) else { return }
-        let scope = FleetChanges.receiptScope(of: certificate.ticket.site)
+        let scope = CopyCodec.statusScope(at: certificate.ticket.site)
         let write = Write(
             .put, key, contentType: "application/octet-stream",
             body: ChannelProgress.encode(statuses))

@@ -81,16 +81,8 @@ package struct ServedRelease: Sendable {
     private func exactIndex(of path: String) -> Int? {
         let wanted = Array(path.utf8)
         let files = tree.layout.manifest.files
-        var (low, high) = (0, files.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if files[middle].path.utf8.lexicographicallyPrecedes(wanted) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
-        return low < files.count && files[low].path.utf8.elementsEqual(wanted) ? low : nil
+        let index = files.partitionPoint { !$0.path.utf8.lexicographicallyPrecedes(wanted) }
+        return index < files.count && files[index].path.utf8.elementsEqual(wanted) ? index : nil
     }
 }
 

@@ -97,8 +97,6 @@ package struct ErasureService: Sendable {
 }
 
 extension Scope {
-    var siteName: String? { if case .site(let name) = audience { name } else { nil } }
-
     /// The site of a scope that only one shard of the centre holds; nil if all hold it.
     func soleSite(appSite: String) -> String? {
         siteName == appSite ? nil : siteName

@@ -164,7 +164,7 @@ struct FileCollector: Sendable {
             if orphan.author.node == store.author.node {
                 orphan.author == store.author ? .thisGeneration : .earlierGeneration
             } else {
-                member?.state == .left || member?.state == .revoked ? .formerServer : .otherServer
+                member?.isFormer == true ? .formerServer : .otherServer
             }
         return OrphanedCopy(writer: uploader, isUploadFinished: orphan.isUploadFinished).isDue(
             age: mesh.at.since(since), grace: grace,
@@ -200,10 +200,8 @@ struct FileCollector: Sendable {
     /// The marker goes last, so that the next round finishes an interrupted deletion.
     private func delete(_ copy: FileCopy, from parts: FileParts) async throws {
         let keys: [RecordKey] = try parts.chunkKeys(of: copy) + [copy.marker]
-        for start in stride(from: 0, to: keys.count, by: Self.deletionsPerWrite) {
-            let writes: [Write] = keys[start...].prefix(Self.deletionsPerWrite).map {
-                Write(Write.Effect.delete, $0)
-            }
+        for batch in keys.chunks(of: Self.deletionsPerWrite) {
+            let writes: [Write] = batch.map { Write(Write.Effect.delete, $0) }
             try await writer.write(writes, in: parts.scope)
         }
     }

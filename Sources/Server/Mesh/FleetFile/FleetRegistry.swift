@@ -68,7 +68,7 @@ package struct FleetRegistry: Sendable {
         let expected = FleetReceipt(state, site: ticket.site)
         let receipt = try store.fleetConfig.receipt(of: server.certificate)
         let isVisible = store.fleetConfig.certificate.allows(
-            .read, FleetChanges.receiptScope(of: ticket.site))
+            .read, CopyCodec.statusScope(at: ticket.site))
         func status(_ version: KeyPath<FleetReceipt, Digest>) -> FleetChangesView.Status {
             if expected[keyPath: version] == .zero { return .applied }
             if receipt?[keyPath: version] == expected[keyPath: version] { return .applied }

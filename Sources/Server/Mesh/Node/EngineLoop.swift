@@ -129,9 +129,7 @@ struct EngineLoop {
     {
         var contacts: [NodeID: SiteReach.Contact] = [:]
         for node in engine.membership.nodes(ofSite: own.ticket.site) where node != own.node {
-            guard let member = engine.membership.member(node), member.state != .left,
-                member.state != .revoked
-            else { continue }
+            guard let member = engine.membership.member(node), !member.isFormer else { continue }
             var contact = SiteReach.Contact()
             contact.lastHeard = member.lastHeard
             contact.isAlive = member.state == .alive

@@ -25,7 +25,7 @@ struct LeaseRecords: Sendable {
     let writer: StoreWriter
     let site: String
 
-    var scope: Scope { FleetChanges.receiptScope(of: site) }
+    var scope: Scope { CopyCodec.statusScope(at: site) }
     private var store: StoreReader { writer.reader }
 
     /// By name and server. A record counts only if the server in its key wrote it.

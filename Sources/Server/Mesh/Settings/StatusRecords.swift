@@ -18,7 +18,7 @@ struct StatusRecords<Value: Codable & Equatable & Sendable>: Sendable {
     let empty: Value
 
     private var store: StoreReader { writer.reader }
-    private var scope: Scope { FleetChanges.receiptScope(of: store.site) }
+    private var scope: Scope { CopyCodec.statusScope(at: store.site) }
 
     var own: Value { get throws { try value(of: store.identity.certificate.node, at: store.site) } }
 
@@ -33,7 +33,7 @@ struct StatusRecords<Value: Codable & Equatable & Sendable>: Sendable {
     /// Versions that other servers wrote to a server's key are ignored.
     func value(of node: NodeID, at site: String) throws -> Value {
         let versions: [StoredVersion] =
-            try store.get(key(of: node), in: FleetChanges.receiptScope(of: site))?.versions ?? []
+            try store.get(key(of: node), in: CopyCodec.statusScope(at: site))?.versions ?? []
         return versions.filter { $0.dot.author.node == node }
             .max { $0.record.stamp < $1.record.stamp }
             .map(decode) ?? empty
@@ -86,6 +86,6 @@ extension StatusRecords<SettingsReceipt> {
 extension NodeSnapshot {
     /// The members that have neither left nor been revoked.
     var currentMembers: [Member] {
-        members.values.filter { $0.state != .left && $0.state != .revoked }
+        members.values.filter { !$0.isFormer }
     }
 }

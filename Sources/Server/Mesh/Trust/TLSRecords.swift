@@ -15,7 +15,7 @@ package struct TLSRecords: Sendable {
     let writer: StoreWriter
     let site: String
 
-    var scope: Scope { FleetChanges.receiptScope(of: site) }
+    var scope: Scope { CopyCodec.statusScope(at: site) }
 
     /// A server's certificates. Versions that other servers wrote to its key are ignored.
     func certificates(of node: NodeID) throws -> [UInt8]? {

@@ -24,8 +24,6 @@ package struct UnavailableServer: Sendable {
         func decorate(_ response: inout Response, for request: Request) {
             response.headers.add(Gatekeeper.sandboxHeaders)
         }
-
-        func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {}
     }
 
     private let configuration: APIConfiguration

@@ -88,9 +88,7 @@ struct ShardRequestRouter: Sendable {
         return try json.enter(member: "site") ? json.text() : nil
     }
 
-    static func site(inScope text: String) -> String? {
-        if case .site(let site) = Scope(text)?.audience { site } else { nil }
-    }
+    static func site(inScope text: String) -> String? { Scope(text)?.siteName }
 
     /// Forwards the call to the shard that owns `site`. Returns nil if it should be handled here.
     private func forward(_ call: Call, toOwnerOf site: String?) -> HandlerResult? {

@@ -34,8 +34,6 @@ struct LockedHandler: RequestHandler {
         }
     }
 
-    func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {}
-
     private func verdict(_ request: Request) throws -> Admission.Verdict {
         // `/livez` passes, as a restart would not help. `/healthz` fails, because clients take it
         // for readiness.

@@ -99,7 +99,7 @@ struct ScanBatch {
         let values: [Scalar] = plan.orders.map { order in
             switch order.source {
             case .key: .text(String(decoding: key, as: UTF8.self))
-            case .site: if case .site(let name) = scope.audience { .text(name) } else { .text("") }
+            case .site: .text(scope.siteName ?? "")
             case .writeTime: .integer(writtenMs)
             case .field(let number): fields?.fields[number].value ?? .null
             }

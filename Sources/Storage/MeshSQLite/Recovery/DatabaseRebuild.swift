@@ -93,8 +93,8 @@ struct DatabaseRebuild {
         // `inspect` restores the commit from the second copy, even with `limit: 0`. Call `inspect`
         // both before and after the other repairs.
         _ = try records.inspect(after: .beginning, limit: 0)
-        for start in stride(from: 0, to: corruptItems.count, by: Self.repairsPerTransaction) {
-            store.reader.quarantine(Set(corruptItems[start...].prefix(Self.repairsPerTransaction)))
+        for batch in corruptItems.chunks(of: Self.repairsPerTransaction) {
+            store.reader.quarantine(Set(batch))
             store.writer.waitUntilIdle()
         }
         _ = try records.inspect(after: .beginning, limit: 0)

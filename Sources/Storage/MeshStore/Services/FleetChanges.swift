@@ -113,11 +113,9 @@ package struct FleetChanges: Sendable {
         return store.fleetCache.state.withLock { state in changes.filter { state.insert($0) } }
     }
 
-    package static func receiptScope(of site: String) -> Scope { CopyCodec.statusScope(at: site) }
-
     /// The receipt that a server wrote itself; nil if there is none here.
     package func receipt(of server: Certificate) throws -> FleetReceipt? {
-        let scope = Self.receiptScope(of: server.ticket.site)
+        let scope = CopyCodec.statusScope(at: server.ticket.site)
         let versions = try store.get(FleetReceipt.key(of: server.node), in: scope)?.versions ?? []
         return versions.filter { $0.dot.author.node == server.node }
             .max { $0.record.stamp < $1.record.stamp }
@@ -131,6 +129,6 @@ package struct FleetChanges: Sendable {
         let write = Write(
             .put, try FleetReceipt.key(of: own.node), contentType: FleetReceipt.contentType,
             body: receipt.encoded)
-        return WriteRequest(scope: Self.receiptScope(of: store.site), writes: [write])
+        return WriteRequest(scope: CopyCodec.statusScope(at: store.site), writes: [write])
     }
 }

@@ -92,6 +92,6 @@ package struct IncidentLog: Sendable {
     }
 
     private static func site(of scope: Scope) -> String? {
-        if CopyCodec.isStatus(scope), case .site(let site) = scope.audience { site } else { nil }
+        CopyCodec.isStatus(scope) ? scope.siteName : nil
     }
 }

@@ -96,7 +96,6 @@ final class ShopControls: RequestHandler {
     }
 
     func decorate(_ response: inout Response, for request: Request) {}
-    func willSend(_ status: HTTPResponseStatus, requestedAt start: NIODeadline) {}
 
     private func respond(to request: Request) async throws -> Response {
         if request.method == .GET, request.path == "/sites" {
