@@ -70,26 +70,16 @@ package final class SQLiteLocalState: LocalStateStore {
     }
 
     package func all(_ kind: LocalStateKind) throws -> [(name: [UInt8], value: [UInt8])] {
-        try read { db in
-            try db.rows(
-                "SELECT name, value FROM note WHERE kind = ? ORDER BY name",
-                .text(kind.rawValue)
-            ) { ($0["name"].bytes, $0["value"].bytes) }
-        }
+        try notes("WHERE kind = ? ORDER BY name", .text(kind.rawValue))
     }
 
     package func all(
         _ kind: LocalStateKind, of prefix: [UInt8]
     ) throws -> [(name: [UInt8], value: [UInt8])] {
-        try read { db in
-            try db.rows(
-                """
-                SELECT name, value FROM note WHERE kind = ?1 AND name >= ?2
-                AND substr(name, 1, ?3) = ?2 ORDER BY name LIMIT ?4
-                """, .text(kind.rawValue), .bytes(prefix), .int(Int64(prefix.count)),
-                .int(Int64(StoreLimits.localRowsPerPrefix))
-            ) { ($0["name"].bytes, $0["value"].bytes) }
-        }
+        try notes(
+            "WHERE kind = ?1 AND name >= ?2 AND substr(name, 1, ?3) = ?2 ORDER BY name LIMIT ?4",
+            .text(kind.rawValue), .bytes(prefix), .int(Int64(prefix.count)),
+            .int(Int64(StoreLimits.localRowsPerPrefix)))
     }
 
     package func all(_ kind: LocalStateKind, named names: [[UInt8]]) throws -> [(
@@ -108,12 +98,9 @@ package final class SQLiteLocalState: LocalStateStore {
     package func page(_ kind: LocalStateKind, from first: [UInt8], limit: Int) throws -> [(
         name: [UInt8], value: [UInt8]
     )] {
-        try read { db in
-            try db.rows(
-                "SELECT name, value FROM note WHERE kind = ? AND name >= ? ORDER BY name LIMIT ?",
-                .text(kind.rawValue), .bytes(first), .int(Int64(limit))
-            ) { ($0["name"].bytes, $0["value"].bytes) }
-        }
+        try notes(
+            "WHERE kind = ? AND name >= ? ORDER BY name LIMIT ?", .text(kind.rawValue),
+            .bytes(first), .int(Int64(limit)))
     }
 
     func serialized() throws -> [UInt8] {
@@ -128,6 +115,13 @@ package final class SQLiteLocalState: LocalStateStore {
                 return Array(UnsafeBufferPointer(start: bytes, count: Int(size)))
             }
         }
+    }
+
+    private func notes(
+        _ clauses: String, _ values: SQLValue...
+    ) throws -> [(name: [UInt8], value: [UInt8])] {
+        let sql: String = "SELECT name, value FROM note \(clauses)"
+        return try read { try $0.rows(sql, list: values) { ($0["name"].bytes, $0["value"].bytes) } }
     }
 
     private func read(

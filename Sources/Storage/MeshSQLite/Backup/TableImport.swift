@@ -112,7 +112,3 @@ package struct TableImport {
         try db.run("INSERT INTO \(table) VALUES(\(placeholders))", list: values)
     }
 }
-
-extension LogKey {
-    fileprivate var values: [SQLValue] { [.int(scope), .int(author)] }
-}

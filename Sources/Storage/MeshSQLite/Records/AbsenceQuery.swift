@@ -23,11 +23,7 @@ struct AbsenceQuery {
             names.allSatisfy({ $0.scope == scope })
         else { return false }
         guard let id = try caches.scopeID(db, scope) else { return true }
-        var isAbsent = true
-        try db.each(Self.findAny, list: names.map { .text($0.key.utf8) } + [.int(id)]) { _ in
-            isAbsent = false
-            return false
-        }
-        return isAbsent
+        let values: [SQLValue] = names.map { .text($0.key.utf8) } + [.int(id)]
+        return try db.first(Self.findAny, list: values) { _ in true } == nil
     }
 }

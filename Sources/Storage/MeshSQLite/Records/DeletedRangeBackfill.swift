@@ -24,9 +24,7 @@ struct DeletedRangeBackfill {
         var reader = WireReader(stored)
         guard let after = try? reader.u64(), let through = try? reader.u64(),
             try stored.dropFirst(2 * MemoryLayout<UInt64>.size).elementsEqual(Self.processTag(db)),
-            try db.first(
-                "SELECT 1 FROM sqlite_master WHERE name = 'tombstone_run'", map: { _ in true })
-                != nil
+            try db.tableExists("tombstone_run")
         else { return nil }
         (self.after, self.through) = (after, through)
     }

@@ -64,9 +64,7 @@ struct DigestRefresh {
         }
         for (log, state) in logs.sorted(by: { $0.key < $1.key }) {
             guard let state else {
-                try db.run(
-                    "DELETE FROM root WHERE scope = ? AND author = ?", .int(log.scope),
-                    .int(log.author))
+                try db.run("DELETE FROM root WHERE scope = ? AND author = ?", list: log.values)
                 continue
             }
             try db.run(
@@ -116,10 +114,7 @@ struct DigestRefresh {
         _ db: Database, _ log: LogKey, leaf: UInt64
     ) throws -> [(offset: UInt8, id: Digest)] {
         let first = leaf * DigestTree.leafSpan + 1
-        let range: [SQLValue] = [
-            .int(log.scope), .int(log.author), .sequence(first),
-            .sequence(first + DigestTree.leafSpan - 1),
-        ]
+        let range: [SQLValue] = log.values(in: first...first + DigestTree.leafSpan - 1)
         // A corrupt index may lead to rows of another leaf.
         func offset(_ sequence: UInt64) -> UInt8? {
             sequence &- first < DigestTree.leafSpan

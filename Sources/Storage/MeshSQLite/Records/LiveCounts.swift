@@ -72,9 +72,7 @@ enum LiveCounts {
     }
 
     private static func write(_ scope: Int64, _ live: Int64, db: Database) throws {
-        var writer = WireWriter()
-        writer.u64(UInt64(clamping: live))
-        try Meta.set(db, name(scope), value: writer.bytes)
+        try Meta.set(db, name(scope), number: UInt64(clamping: live))
     }
 
     private static func name(_ scope: Int64) -> String { "live \(scope)" }

@@ -21,6 +21,12 @@ enum Meta {
             .bytes(value + checksum(name, value)))
     }
 
+    static func set(_ db: Database, _ name: String, number: UInt64) throws {
+        var writer = WireWriter()
+        writer.u64(number)
+        try set(db, name, value: writer.bytes)
+    }
+
     static func remove(_ db: Database, _ name: String) throws {
         try db.run("DELETE FROM meta WHERE name = ?", .text(name))
     }

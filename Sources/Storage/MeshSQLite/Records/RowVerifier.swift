@@ -217,11 +217,7 @@ final class RowVerifier {
             """
             SELECT \(Self.commitColumns) FROM batch WHERE scope = ? AND author = ?
             AND first BETWEEN ? AND ? ORDER BY first DESC
-            """,
-            list: [
-                .int(logKey.scope), .int(logKey.author), .sequence(earliest),
-                .sequence(range.upperBound),
-            ]
+            """, list: logKey.values(in: earliest...range.upperBound)
         ) { row in
             // Commits of one log do not overlap, so the scan stops at the first that ends before
             // the range. A corrupt row does not show where its commit ends.
@@ -239,11 +235,7 @@ final class RowVerifier {
             """
             SELECT \(Self.recordColumns) FROM record WHERE scope = ? AND author = ?
             AND sequence BETWEEN ? AND ?
-            """,
-            list: [
-                .int(logKey.scope), .int(logKey.author), .sequence(commit.header.first),
-                .sequence(commit.header.last),
-            ]
+            """, list: logKey.values(in: commit.header.range)
         ) { row in
             let computedHash = Record.id(of: cipher.decrypted(row["bytes"].bytes), in: mesh)
             let metadata = Self.metadata(row, id: row["id"].digest)

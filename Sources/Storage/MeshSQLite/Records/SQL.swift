@@ -19,6 +19,16 @@ extension SQLValue {
     }
 }
 
+extension LogKey {
+    /// The arguments of `scope = ? AND author = ?`.
+    var values: [SQLValue] { [.int(scope), .int(author)] }
+
+    /// The arguments of `scope = ? AND author = ? AND sequence BETWEEN ? AND ?`.
+    func values(in range: ClosedRange<UInt64>) -> [SQLValue] {
+        [.int(scope), .int(author), .sequence(range.lowerBound), .sequence(range.upperBound)]
+    }
+}
+
 extension SQLColumn {
     var sequence: UInt64 { UInt64(clamping: int) }
     var bits: UInt64 { UInt64(bitPattern: int) }

@@ -133,8 +133,7 @@ final class SQLiteChanges {
             // These hold the log's head, a copy of its first header, and any proof of a fork.
             for table in ["log", "beginning", "evidence"] {
                 try db.run(
-                    "DELETE FROM \(table) WHERE scope = ? AND author = ?", .int(logKey.scope),
-                    .int(logKey.author))
+                    "DELETE FROM \(table) WHERE scope = ? AND author = ?", list: logKey.values)
             }
             try dirtyLeaves.mark(logKey, 1, db: db)
             caches.logsByNode.invalidate(log)
@@ -165,9 +164,7 @@ final class SQLiteChanges {
             try idempotency.store(entry, forKey: name, db)
         case .beginGeneration(let generation):
             // "life" is the stored name of the writer generation.
-            var writer = WireWriter()
-            writer.u64(generation.value)
-            try Meta.set(db, "life", value: writer.bytes)
+            try Meta.set(db, "life", number: generation.value)
         case .beginFeedEpoch(let name, let keepsEarlier):
             if !keepsEarlier { try db.run("DELETE FROM epoch") }
             try SQLiteStart.beginEpoch(name, at: counters.feedEnd, db)
@@ -218,10 +215,7 @@ final class SQLiteChanges {
     }
 
     private func findRow(_ log: LogKey, _ sequence: UInt64, db: Database) throws -> Row? {
-        try rows(
-            Self.selectRange,
-            [.int(log.scope), .int(log.author), .sequence(sequence), .sequence(sequence)], db: db
-        ).first
+        try rows(Self.selectRange, log.values(in: sequence...sequence), db: db).first
     }
 
     private func supersede(

@@ -24,8 +24,7 @@ extension SQLiteChanges {
                 .bytes(entry.header.encoded), .bytes(entry.signature.bytes))
         }
         let all = try db.rows(
-            "SELECT id, header FROM evidence WHERE scope = ? AND author = ?", .int(key.scope),
-            .int(key.author)
+            "SELECT id, header FROM evidence WHERE scope = ? AND author = ?", list: key.values
         ) { (number: $0["id"].int, header: try? CommitHeader(decoding: $0["header"].bytes)) }
         let retained = RecordTransaction.evidenceToRetain(
             all.compactMap(\.header), in: trust.root.meshID)
@@ -37,9 +36,7 @@ extension SQLiteChanges {
 
     func removeEvidence(_ log: LogName, _ db: Database) throws {
         guard let key = try caches.key(db, log) else { return }
-        try db.run(
-            "DELETE FROM evidence WHERE scope = ? AND author = ?", .int(key.scope),
-            .int(key.author))
+        try db.run("DELETE FROM evidence WHERE scope = ? AND author = ?", list: key.values)
         caches.logsByNode.invalidate(log)
     }
 }

@@ -38,10 +38,7 @@ struct SQLiteInspection {
         let commit: StoredCommit
 
         var range: ClosedRange<UInt64> { commit.header.range }
-        var logValues: [SQLValue] { [.int(key.scope), .int(key.author)] }
-        var bounds: [SQLValue] {
-            logValues + [.sequence(range.lowerBound), .sequence(range.upperBound)]
-        }
+        var bounds: [SQLValue] { key.values(in: range) }
     }
 
     /// Inspects up to `limit` commits. At the start of a scrub, it also checks every log's ends.
@@ -67,7 +64,7 @@ struct SQLiteInspection {
             try findOrphans(around: target, db)
             if try !Self.hasValidDigests(target, db) { areDigestsWrong = true }
             let hasHead = try db.first(
-                "SELECT 1 FROM log WHERE scope = ? AND author = ?", list: target.logValues
+                "SELECT 1 FROM log WHERE scope = ? AND author = ?", list: target.key.values
             ) { _ in true }
             if hasHead == nil { corruptItems.insert(.head(commit.header.log)) }
         }
@@ -147,7 +144,7 @@ struct SQLiteInspection {
         let before =
             try db.first(
                 "SELECT max(last) FROM batch WHERE scope = ? AND author = ? AND first < ?",
-                target.logValues[0], target.logValues[1], .sequence(target.range.lowerBound)
+                .int(target.key.scope), .int(target.key.author), .sequence(target.range.lowerBound)
             ) { $0.only.sequence } ?? 0
         if target.range.lowerBound > before + 1 {
             try addOrphans(of: log, target.key, in: before + 1...target.range.lowerBound - 1, db)
@@ -155,7 +152,7 @@ struct SQLiteInspection {
         let isLast =
             try db.first(
                 "SELECT 1 FROM batch WHERE scope = ? AND author = ? AND first > ? LIMIT 1",
-                target.logValues[0], target.logValues[1], .sequence(target.range.lowerBound)
+                .int(target.key.scope), .int(target.key.author), .sequence(target.range.lowerBound)
             ) { _ in true } == nil
         guard isLast, target.range.upperBound < Dot.sequenceMax else { return }
         try addOrphans(of: log, target.key, in: target.range.upperBound + 1...Dot.sequenceMax, db)
@@ -272,7 +269,7 @@ struct SQLiteInspection {
         // Skip what will be recomputed: dirty leaves, their ancestors and the leftmost nodes.
         var dirty = Set<UInt64>(
             try db.rows(
-                "SELECT leaf FROM dirty WHERE scope = ? AND author = ?", list: target.logValues
+                "SELECT leaf FROM dirty WHERE scope = ? AND author = ?", list: target.key.values
             ) { $0.only.sequence })
         let leaves =
             DigestTree.leaf(

@@ -29,8 +29,7 @@ enum SQLiteLogs {
     /// The last sequence number of a log, or nil if the table `log` has no row for the log.
     static func frontier(of log: LogKey, _ db: Database) throws -> UInt64? {
         try db.first(
-            "SELECT frontier FROM log WHERE scope = ? AND author = ?", .int(log.scope),
-            .int(log.author)
+            "SELECT frontier FROM log WHERE scope = ? AND author = ?", list: log.values
         ) { $0.only.sequence }
     }
 
@@ -63,8 +62,7 @@ enum SQLiteLogs {
     /// Whether a log holds no record, live or superseded.
     static func isEmpty(_ log: LogKey, _ db: Database) throws -> Bool {
         try db.first(
-            "SELECT 1 FROM record WHERE scope = ? AND author = ? LIMIT 1", .int(log.scope),
-            .int(log.author)
+            "SELECT 1 FROM record WHERE scope = ? AND author = ? LIMIT 1", list: log.values
         ) { _ in true } == nil
     }
 }

@@ -135,13 +135,9 @@ package final class SQLiteRecords: RecordStore, PageMaintenance {
         done: @escaping @Sendable (Result<CommittedTransaction, StoreError>) -> Void
     ) {
         let work = { @Sendable in
-            let result: Result<CommittedTransaction, StoreError>
-            do {
-                result = .success(
-                    try self.detectingCorruption { try self.perform(transaction, lease) })
-            } catch {
-                result = .failure(StoreError(translating: error).transientIfCannotOpen)
-            }
+            let result: Result<CommittedTransaction, StoreError> = Result {
+                try self.detectingCorruption { try self.perform(transaction, lease) }
+            }.mapError { StoreError(translating: $0).transientIfCannotOpen }
             if case .success(let committed) = result {
                 self.notifier.publish(committed, under: lease)
             }

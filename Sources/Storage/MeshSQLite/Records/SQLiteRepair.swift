@@ -67,15 +67,13 @@ enum SQLiteRepair {
             """
             INSERT OR IGNORE INTO damage SELECT scope, author, sequence FROM record
             WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ? AND gone IS NULL
-            """, .int(log.scope), .int(log.author), .sequence(range.lowerBound),
-            .sequence(range.upperBound))
+            """, list: log.values(in: range))
     }
 
     /// Removes a range from `damage`, both its missing and its unsigned records.
     static func markRepaired(_ log: LogKey, _ range: ClosedRange<UInt64>, db: Database) throws {
         try db.run(
             "DELETE FROM damage WHERE scope = ? AND author = ? AND sequence BETWEEN ? AND ?",
-            .int(log.scope), .int(log.author), .sequence(range.lowerBound),
-            .sequence(range.upperBound))
+            list: log.values(in: range))
     }
 }

@@ -62,14 +62,9 @@ enum SQLiteStart {
         // `incarnation`. Load the progress before changing these values, and save it again after.
         let backfill = try DeletedRangeBackfill(db) ?? DeletedRangeBackfill(resetting: db)
         try Meta.set(db, "node", value: lease.start.node.array)
-        for (name, value) in [
-            ("lease", lease.number), ("life", lease.start.generation.value),
-            ("incarnation", lease.start.incarnation.value),
-        ] {
-            var writer = WireWriter()
-            writer.u64(value)
-            try Meta.set(db, name, value: writer.bytes)
-        }
+        try Meta.set(db, "lease", number: lease.number)
+        try Meta.set(db, "life", number: lease.start.generation.value)
+        try Meta.set(db, "incarnation", number: lease.start.incarnation.value)
         try backfill.save(db)
         try beginEpoch(lease.start.epoch, at: lease.feedEnd.column, db)
     }

@@ -152,12 +152,6 @@ struct DatabaseRebuild {
     /// Runs `body` in a transaction, and then empties the write-ahead log into the database file.
     /// Only the database file is renamed into place later.
     private func write<T>(_ body: (Database) throws -> T) throws -> T {
-        do {
-            let pool = try DatabasePool(path: target, options: Schema.options())
-            defer { pool.close() }
-            let result = try pool.write(body)
-            try pool.withWriter { try $0.checkpoint(.truncate) }
-            return result
-        } catch { throw StoreError(translating: error) }
+        try SQLiteRestore.open(target, body)
     }
 }

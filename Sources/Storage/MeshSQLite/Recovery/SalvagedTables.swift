@@ -172,8 +172,7 @@ struct SalvagedTables {
             """
             SELECT sequence FROM record WHERE scope = ? AND author = ?
             AND sequence BETWEEN ? AND ? ORDER BY sequence
-            """, .int(key.scope), .int(key.author), .sequence(range.lowerBound),
-            .sequence(range.upperBound)
+            """, list: key.values(in: range)
         ) { $0.only.sequence }
     }
 }
