@@ -70,10 +70,7 @@ final class DatagramSocket: Sendable {
     }
 
     func close() {
-        descriptor.withLock { descriptor in
-            if let open = descriptor { _ = Glibc.close(open) }
-            descriptor = nil
-        }
+        descriptor.withLock { if let open = $0.take() { _ = Glibc.close(open) } }
     }
 }
 

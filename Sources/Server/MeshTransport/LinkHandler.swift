@@ -101,10 +101,8 @@ final class LinkHandler: ChannelDuplexHandler {
 
     private func setDeadline(within time: TimeAmount, _ context: ChannelHandlerContext) {
         deadline?.cancel()
-        let loopBound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        deadline = context.eventLoop.scheduleTask(in: time) {
-            let (handler, context) = loopBound.value
-            handler.timeOut(context)
+        deadline = context.eventLoop.assumeIsolated().scheduleTask(in: time) {
+            self.timeOut(context)
         }
     }
 
@@ -280,11 +278,9 @@ final class LinkHandler: ChannelDuplexHandler {
         }
         guard multiplexer?.isReady == true, !isPolling else { return }
         isPolling = true
-        let loopBound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
-        context.eventLoop.scheduleTask(in: .milliseconds(50)) {
-            let (handler, context) = loopBound.value
-            handler.isPolling = false
-            handler.pump(context)
+        context.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(50)) {
+            self.isPolling = false
+            self.pump(context)
         }
     }
 
@@ -319,9 +315,8 @@ final class LinkHandler: ChannelDuplexHandler {
     /// Closes after all earlier writes have been flushed.
     private func close(_ context: ChannelHandlerContext) {
         retireMultiplexer()
-        let loopBound = NIOLoopBound(context, eventLoop: context.eventLoop)
-        context.writeAndFlush(wrapOutboundOut(ByteBuffer())).whenComplete { _ in
-            loopBound.value.close(promise: nil)
+        context.writeAndFlush(wrapOutboundOut(ByteBuffer())).assumeIsolated().whenComplete { _ in
+            context.close(promise: nil)
         }
     }
 
@@ -329,9 +324,8 @@ final class LinkHandler: ChannelDuplexHandler {
         guard let channel = context.channel as? any SocketOptionProvider else {
             return context.close(promise: nil)
         }
-        let loopBound = NIOLoopBound(context, eventLoop: context.eventLoop)
-        channel.setSoLinger(linger(l_onoff: 1, l_linger: 0)).whenComplete { _ in
-            loopBound.value.close(promise: nil)
+        channel.setSoLinger(linger(l_onoff: 1, l_linger: 0)).assumeIsolated().whenComplete { _ in
+            context.close(promise: nil)
         }
     }
 

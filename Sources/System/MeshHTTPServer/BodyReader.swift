@@ -42,8 +42,7 @@ package final class BodyReader: Sendable {
 
     /// Returns as soon as any bytes have arrived; nil at the end.
     package func readAvailable() async throws -> ArraySlice<UInt8>? {
-        let rest: ArraySlice<UInt8> = unread.withLock { $0 }
-        unread.withLock { $0 = [] }
+        let rest: ArraySlice<UInt8> = unread.withLock { exchange(&$0, with: []) }
         guard rest.isEmpty else { return rest }
         guard let next = source.withLock({ $0 }) else { return nil }
         let bytes: [UInt8] = try await next()

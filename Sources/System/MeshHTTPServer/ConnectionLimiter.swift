@@ -99,30 +99,19 @@ package final class ConnectionLimiter: Sendable {
     /// - Returns: false if the quota is exhausted or the connection was already evicted. The
     ///   request must then not run, because the client would not learn its result.
     package func markAuthenticated(_ id: ID) -> Bool {
-        enum Lookup { case anonymous(String), authenticated, gone }
-        let found: Lookup = state.withLock { state in
-            guard let connection = state.all[id] else { return .gone }
-            if case .authenticated = connection.status { return .authenticated }
-            return .anonymous(connection.host)
+        guard let found: Connection = state.withLock({ $0.all[id] }) else { return false }
+        if case .authenticated = found.status { return true }
+        guard quota.acquire(1, for: found.host) else { return false }
+        let previous: Status? = state.withLock { state in
+            guard let connection = state.all[id] else { return nil }
+            Self.removeFromPool(connection, &state)
+            state.all[id]?.status = .authenticated
+            return connection.status
         }
-        switch found {
-        case .gone: return false
-        case .authenticated: return true
-        case .anonymous(let host):
-            guard quota.acquire(1, for: host) else { return false }
-            let status: Lookup = state.withLock { state in
-                guard let connection = state.all[id] else { return .gone }
-                if case .authenticated = connection.status { return .authenticated }
-                Self.removeFromPool(connection, &state)
-                state.all[id]?.status = .authenticated
-                return .anonymous(host)
-            }
-            // Return the quota if the connection was authenticated or closed concurrently.
-            if case .anonymous = status { return true }
-            quota.release(1, of: host)
-            if case .authenticated = status { return true }
-            return false
-        }
+        // Return the quota if the connection was authenticated or closed concurrently.
+        if case .anonymous = previous { return true }
+        quota.release(1, of: found.host)
+        return previous != nil
     }
 
     func remove(_ id: ID) {

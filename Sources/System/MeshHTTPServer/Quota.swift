@@ -74,10 +74,7 @@ package final class QuotaClaim: Sendable {
     }
 
     package func release() {
-        let held = amount.withLock { amount in
-            defer { amount = 0 }
-            return amount
-        }
+        let held = amount.withLock { exchange(&$0, with: 0) }
         if held > 0 { quota.release(held, of: owner) }
     }
 }
