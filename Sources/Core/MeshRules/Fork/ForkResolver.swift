@@ -56,7 +56,8 @@ struct ForkResolver {
         if !winners.isEmpty {
             if !commit.records.isEmpty, isOwnLog {
                 RecordRescue.rescue(
-                    admitted, localAuthor: &author, in: &work, followUps: &followUps)
+                    admitted.versions, of: header, localAuthor: &author, in: &work,
+                    followUps: &followUps)
             } else if !commit.records.isEmpty {
                 forwardToAuthor(commit, in: &work, outcome: &outcome)
             }

@@ -9,22 +9,6 @@ internal import MeshReplication
 /// and after a restore from a snapshot. Only one commit survives. The other's records were
 /// acknowledged to clients, so they are queued for `RecordRewriter` to write again.
 enum RecordRescue {
-    private typealias LosingRecord = (id: Digest, sequence: UInt64, record: Record)
-
-    /// Rescues the records of an arriving commit that loses to a stored one.
-    static func rescue(
-        _ admitted: AdmittedCommit, localAuthor: inout LocalAuthor, in work: inout Workspace,
-        followUps: inout FollowUps
-    ) {
-        let records: [LosingRecord] = admitted.commit.sequences.enumerated().map {
-            index, sequence in
-            (admitted.recordHashes[index], sequence, admitted.records[index])
-        }
-        queue(
-            records, of: admitted.commit.header, merge: admitted.merge, localAuthor: &localAuthor,
-            in: &work, followUps: &followUps)
-    }
-
     /// Rescues the live records of a stored commit that loses to an arriving one.
     static func rescueLiveRecords(
         of header: CommitHeader, localAuthor: inout LocalAuthor, in work: inout Workspace,
@@ -32,12 +16,8 @@ enum RecordRescue {
     ) {
         let live: [RecordVersion] = work.liveRecords(of: header.log, in: header.range)
         // Even with nothing to rescue, the node has reused sequence numbers, so start new logs.
-        guard let merge = live.first?.merge else {
-            return localAuthor.ensureNewGeneration(in: &work)
-        }
-        queue(
-            live.map { ($0.id, $0.dot.sequence, $0.record) }, of: header, merge: merge,
-            localAuthor: &localAuthor, in: &work, followUps: &followUps)
+        if live.isEmpty { return localAuthor.ensureNewGeneration(in: &work) }
+        rescue(live, of: header, localAuthor: &localAuthor, in: &work, followUps: &followUps)
     }
 
     /// Rescues live records that have lost their signed commit to corruption, if an arriving commit
@@ -53,29 +33,25 @@ enum RecordRescue {
         let displaced = work.liveRecords(of: header.log, in: header.range).filter { version in
             arrivingHashes[version.dot.sequence].map { $0 != version.id } ?? false
         }
-        guard let merge = displaced.first?.merge else { return }
-        queue(
-            displaced.map { ($0.id, $0.dot.sequence, $0.record) }, of: header, merge: merge,
-            localAuthor: &localAuthor, in: &work, followUps: &followUps)
+        rescue(displaced, of: header, localAuthor: &localAuthor, in: &work, followUps: &followUps)
     }
 
     /// Queues the records. If the fork affects the node's current log, this also begins a new
     /// *generation*: a new author ID for the node, whose logs start empty.
-    private static func queue(
-        _ records: [LosingRecord], of header: CommitHeader, merge: MergeKind,
-        localAuthor: inout LocalAuthor,
+    static func rescue(
+        _ versions: [RecordVersion], of header: CommitHeader, localAuthor: inout LocalAuthor,
         in work: inout Workspace, followUps: inout FollowUps
     ) {
+        guard let merge = versions.first?.merge else { return }
         let current: Author = localAuthor.current
         // Several peers may return the same record. Remember the record's hash so that we rewrite
         // it only once. The message is nil because we are the author and need not forward anything.
-        for (id, sequence, record) in records where !work.hasLostFork(id) {
-            work.change(.storeLosingCommit(id, of: current.node, nil))
+        for version in versions where !work.hasLostFork(version.id) {
+            work.change(.storeLosingCommit(version.id, of: current.node, nil))
             followUps.add(
                 Rewrite(
-                    scope: header.scope, policy: header.policy,
-                    originalDot: Dot(author: header.author, sequence: sequence), record: record,
-                    merge: merge))
+                    scope: header.scope, policy: header.policy, originalDot: version.dot,
+                    record: version.record, merge: merge))
         }
         let forkedAncestor: LineageEntry? = work.head(LogName(scope: header.scope, author: current))
             .lineage.first { $0.generation == header.author.generation }

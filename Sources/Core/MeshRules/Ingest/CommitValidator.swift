@@ -17,6 +17,14 @@ struct AdmittedCommit {
         )
     }
 
+    var versions: [RecordVersion] {
+        commit.sequences.enumerated().map { index, sequence in
+            RecordVersion(
+                dot: Dot(author: commit.header.author, sequence: sequence), id: recordHashes[index],
+                record: records[index], merge: merge)
+        }
+    }
+
     /// Returns the commit with only the records at some indexes.
     ///
     /// - Parameter dropped: The hashes of the other records, by their offsets in the commit.

@@ -50,12 +50,7 @@ enum FenceTable {
     }
 
     private static func appliedEntryKeys(of fence: RequestFence) -> [String] {
-        fence.scopes.flatMap {
-            [
-                RequestIdentity.localKey(fence.requestID, in: $0),
-                RequestIdentity.neighbourKey(fence.requestID, in: $0),
-            ]
-        }
+        fence.scopes.flatMap { RequestIdentity.appliedKeys(fence.requestID, in: $0) }
     }
 }
 

@@ -40,6 +40,10 @@ final class RequestIdentity: Sendable {
         IdempotencyEntry.neighbourPrefix + localKey(id, in: scope)
     }
 
+    static func appliedKeys(_ id: [UInt8], in scope: Scope) -> [String] {
+        [localKey(id, in: scope), neighbourKey(id, in: scope)]
+    }
+
     /// The key for a request that several servers have applied.
     static func duplicateKey(_ id: [UInt8], in scope: Scope) -> String {
         IdempotencyEntry.neighbourPrefix + "=" + localKey(id, in: scope)

@@ -71,10 +71,8 @@ struct RetryDetection {
         var unverified = 0
         var duplicateIDs: Set<[UInt8]> = []
         for (request, incoming) in attemptsByID {
-            let stored = [
-                RequestIdentity.localKey(request, in: header.scope),
-                RequestIdentity.neighbourKey(request, in: header.scope),
-            ].compactMap { work.idempotencyEntry($0)?.attempts }
+            let stored = RequestIdentity.appliedKeys(request, in: header.scope)
+                .compactMap { work.idempotencyEntry($0)?.attempts }
             if stored.isEmpty, isTooOldToCheck(incoming.firstStamp) { unverified += 1 }
             let byOtherAuthors = stored.filter {
                 $0.fingerprint == incoming.fingerprint && $0.firstAuthor != incoming.firstAuthor
@@ -105,11 +103,7 @@ struct RetryDetection {
         let commitNode = header.author.node
         var new: [NewIncrement] = []
         var unverified = 0
-        for (index, sequence) in admitted.commit.sequences.enumerated() {
-            let version = RecordVersion(
-                dot: Dot(author: header.author, sequence: sequence),
-                id: admitted.recordHashes[index],
-                record: admitted.records[index], merge: .counter)
+        for version in admitted.versions {
             guard let cell = version.cell else { continue }
             let counter = KeyName(scope: header.scope, key: version.record.key)
             let live = work.liveVersions(counter)
