@@ -121,8 +121,7 @@ struct FollowUps {
 
     mutating func takeLogRemoval() -> EmptyLogRemoval? {
         if removalCandidates.isEmpty { return nil }
-        defer { removalCandidates = [] }
-        return EmptyLogRemoval(candidates: removalCandidates)
+        return EmptyLogRemoval(candidates: exchange(&removalCandidates, with: []))
     }
 }
 

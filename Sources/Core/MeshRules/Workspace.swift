@@ -53,10 +53,7 @@ struct Workspace {
     }
 
     /// Removes the pending changes, for the store to apply before its next reads.
-    mutating func takeChanges() -> [StoreChange] {
-        defer { changes = [] }
-        return changes
-    }
+    mutating func takeChanges() -> [StoreChange] { exchange(&changes, with: []) }
 
     // MARK: Loaded data
 
