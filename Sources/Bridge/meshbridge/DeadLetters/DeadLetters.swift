@@ -3,6 +3,7 @@
 import FoundationEssentials
 import MeshBridgeCore
 import MeshClient
+import MeshCore
 
 /// The connector must hold the refused event until an operator replays or discards dead letters.
 struct DeadLettersFull: Error, CustomStringConvertible {
