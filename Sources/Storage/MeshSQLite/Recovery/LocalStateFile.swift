@@ -118,7 +118,10 @@ struct LocalStateFile {
     }
 
     private static func connect(to path: String) throws -> DatabasePool {
-        let options = Database.Options { try $0.execute(sql: "PRAGMA cache_size = -256") }
+        // A commit removes the journal, and only EXTRA syncs that removal.
+        let options = Database.Options {
+            try $0.execute(sql: "PRAGMA cache_size = -256; PRAGMA synchronous = EXTRA")
+        }
         let pool = try DatabasePool(path: path, options: options)
         do {
             try pool.write { db in
