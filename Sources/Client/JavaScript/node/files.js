@@ -51,6 +51,8 @@ class FileTable {
   #folder;
   #admit;
   #isPrepared = false;
+  /** @type {string | undefined} the outermost new folder, which a repeated `mkdir` does not name */
+  #created;
   /** @type {Map<string, number>} */
   #sizes = new Map();
 
@@ -163,7 +165,7 @@ class FileTable {
 
   /** Creates the folder, and removes what crashed processes have left. */
   async #prepare() {
-    const created = await mkdir(this.#folder, { recursive: true, mode: 0o700 });
+    const created = this.#created ??= await mkdir(this.#folder, { recursive: true, mode: 0o700 });
     for (let path = this.#folder; created && path.startsWith(created); path = dirname(path)) {
       await syncFolder(dirname(path));
     }

@@ -2,6 +2,8 @@
 // Two users take turns at a queue in files. The response to the first write is lost.
 /* global process */
 import assert from 'node:assert/strict';
+import { open as openFile, readlink } from 'node:fs/promises';
+import { resolve } from 'node:path';
 import { fileQueue, Site } from '../../../../Sources/Client/JavaScript/node/index.js';
 
 const [server, anna, ben] = process.argv.slice(2);
@@ -35,3 +37,20 @@ assert.deepEqual(await second.stranded(), []);
 second.close();
 await fileQueue('shifts').waiting.add({ name: 'a', method: 'PUT.', path: '/v1/records/carts/a' });
 await assert.rejects(second.pending(), /is corrupt/);
+
+// A write is not queued until the names of its new folders are durable, also after a failed try.
+const handle = await openFile('.');
+const handles = Object.getPrototypeOf(handle);
+await handle.close();
+const { sync } = handles;
+const { waiting } = fileQueue('new/queue');
+const write = { name: 'b', method: 'PUT', path: '/v1/records/carts/b' };
+handles.sync = () => Promise.reject(new Error('the disk has failed'));
+await assert.rejects(waiting.add(write), /the disk has failed/);
+const synced = [];
+handles.sync = async function () {
+  synced.push(await readlink(`/proc/self/fd/${this.fd}`));
+  return sync.call(this);
+};
+await waiting.add(write);
+for (const folder of ['.', 'new', 'new/queue']) assert(synced.includes(resolve(folder)), folder);
