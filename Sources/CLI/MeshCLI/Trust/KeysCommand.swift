@@ -184,8 +184,8 @@ extension KeysCommand {
             try await install(next, from: folder, at: client)
             guard role == .all else { return }
             do {
-                try TLSAuthority.replace(in: folder, fleet: plan.fleet)
                 try await changeSecret(folder, next, after: served, client: client)
+                try TLSAuthority.replace(in: folder, fleet: plan.fleet)
             } catch { throw unfinished(error) }
         }
 

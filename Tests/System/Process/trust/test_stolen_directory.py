@@ -198,3 +198,10 @@ def test_rotating_a_channel_leaves_room_for_other_rotations(sandbox):
     centre.start()
     assert any("is reserved" in centre.ctl("content", "rotate", "web").stderr for _ in range(12))
     centre.ctl("keys", "rotate", "enrol", "--confirm=test")
+
+
+def test_the_secret_changes_although_the_tls_authority_cannot(mesh, centre):
+    (mesh.keys / "tls.crt").write_text("not a certificate")
+    rotation = centre.ctl("keys", "rotate", "all", "--confirm=test", check=False)
+    assert rotation.returncode == ExitCode.ERROR and "old keys may still work" in rotation.stderr
+    assert centre.admin("GET", "/v1/root").json()["secret_epoch"] == 2
