@@ -27,17 +27,31 @@ final class DraftFile {
         return !isDescriptor && (stat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG)
     }
 
-    init(replacing target: String) throws {
+    /// Stores what `produce` writes. A regular file keeps its old content unless all goes well.
+    static func save(
+        to path: String, mode: mode_t = 0o600,
+        _ produce: (_ write: ([UInt8]) throws -> Void) async throws -> Void
+    ) async throws {
+        guard canReplace(path) else {
+            let device = try SystemFile(path, for: .write)
+            return try await produce { try device.write($0) }
+        }
+        let draft = try DraftFile(replacing: path, mode: mode)
+        try await produce(draft.write)
+        try draft.commit()
+    }
+
+    init(replacing target: String, mode: mode_t = 0o600) throws {
         path = URL(filePath: target).resolvingSymlinksInPath().path
         try Self.protectServerFile(at: path)
         temporary = "\(path).\(getpid()).partial"
         // Prefer an unnamed file, which the kernel removes even if this process is killed.
         var descriptor: CInt = -1
         if access("/proc/self/fd", F_OK) == 0 {
-            descriptor = open(DataDirectory.folder(of: path), Self.unnamed | O_RDWR, 0o600)
+            descriptor = open(DataDirectory.folder(of: path), Self.unnamed | O_RDWR, mode)
         }
         if descriptor < 0 {
-            descriptor = open(temporary, O_RDWR | O_CREAT | O_EXCL, 0o600)
+            descriptor = open(temporary, O_RDWR | O_CREAT | O_EXCL, mode)
             isNamed = descriptor >= 0
         }
         guard descriptor >= 0 else { throw Failure.system("write", target) }

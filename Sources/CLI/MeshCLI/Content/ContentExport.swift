@@ -50,28 +50,23 @@ struct ContentExport: AsyncParsableCommand {
                 code: 4)
         }
         let layout = Layout(try Manifest(decoding: manifest))
-        guard FileManager.default.createFile(atPath: out, contents: nil) else {
-            throw Failure("cannot create \(out); check that its directory exists and is writable")
-        }
-        let file = try SystemFile(out, for: .write)
         var head = WireWriter()
         head.append(ReleaseArchive.magic)
         head.long(signed)
         head.long(manifest)
-        try file.write(head.bytes)
         let bar = ProgressBar("writing", of: release.bytes)
-        do {
+        try await DraftFile.save(to: out, mode: 0o666) { write in
             defer { bar.end() }
+            try write(head.bytes)
             for start in stride(
                 from: 0, to: layout.chunks.count, by: ReleaseArchive.chunksPerRequest)
             {
                 let range =
                     start..<min(start + ReleaseArchive.chunksPerRequest, layout.chunks.count)
                 let bytes = try await client.chunks(release.manifest, range)
-                try file.write(bytes)
+                try write(bytes)
                 bar.advance(by: bytes.count)
             }
-            try file.synchronize()
         }
         Console.line("\(channel) \(release.release)")
     }

@@ -81,13 +81,7 @@ struct FileCommand: ParsableCommand {
 
         func run() async throws {
             if path == "-" { return try await download { Console.write($0) } }
-            guard DraftFile.canReplace(path) else {
-                let device = try SystemFile(path, for: .write)
-                return try await download { try device.write($0) }
-            }
-            let draft = try DraftFile(replacing: path)
-            try await download { try draft.write($0) }
-            try draft.commit()
+            try await DraftFile.save(to: path, download)
         }
 
         private func download(_ receive: ([UInt8]) throws -> Void) async throws {

@@ -57,9 +57,7 @@ struct TrustCommand: AsyncParsableCommand {
             let root = try await client.root()
             view.root = root.document
             let data = try MeshJSON.encode(view) + [10]
-            guard FileManager.default.createFile(atPath: file, contents: Data(data)) else {
-                throw Failure("cannot write \(file); check the directory and its permissions")
-            }
+            try await DraftFile.save(to: file, mode: 0o666) { write in try write(Array(data)) }
             Console.report(
                 "wrote version \(root.version) of the root document and \(Console.count(view.revocations.count, "revocation")) to \(file)"
             )

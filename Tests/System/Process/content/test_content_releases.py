@@ -172,6 +172,17 @@ def test_an_offline_shop_imports_a_release_only_if_it_is_intact(sandbox, centre)
     assert shop.get(HOME).status == 404
 
 
+def test_a_failed_export_keeps_the_earlier_one(sandbox, centre):
+    centre.publish(SITE)
+    stick = sandbox.path / "stick"
+    export = ["content", "export", "web", f"--out={stick}", f"--data={centre.data}"]
+    sandbox.run("meshctl", *export)
+    earlier = stick.read_bytes()
+    limited = sandbox.run("/usr/bin/prlimit", "--fsize=100", sandbox.programs / "meshctl", *export, check=False)
+    assert limited.returncode != 0
+    assert stick.read_bytes() == earlier
+
+
 def test_links_and_unportable_names_are_refused(sandbox, centre):
     publish = ["content", "publish", "web", "web", "--keys=keys"]
     folder = sandbox.path / "web"
