@@ -29,6 +29,8 @@ struct MutualBarriers {
         var roundsBegun: Int = 0
         var listedSubsets: Set<ScopeSubset> = []
         var isListed: Bool = false
+        /// A responder's session that has sent its list, to which the initiator may yet add.
+        var offer: SyncSession?
         /// The scopes whose barriers have not begun.
         var queued: [Scope] = []
     }
@@ -59,14 +61,28 @@ struct MutualBarriers {
     mutating func roundBegan(on id: LinkID) { runs[id]?.roundsBegun += 1 }
 
     mutating func compared(_ result: SyncStepResult, of session: SyncSession, on id: LinkID) {
+        runs[id]?.offer = nil
         guard case .outcome(let outcome) = result else { return }
         // The initiator may have computed the summary that opens a responder's first round before
         // the run began. It computes every later message after a response from this end.
         let roundsMin: Int = session.role == .responder && outcome.isInSync ? 2 : 1
-        guard var run = runs[id], !run.isListed, run.roundsBegun >= roundsMin,
-            let scopes = outcome.listedScopes
-        else { return }
-        let subset: ScopeSubset = session.subset
+        guard let run = runs[id], run.roundsBegun >= roundsMin else { return }
+        if let scopes = outcome.listedScopes {
+            list(scopes, of: session.subset, on: id)
+        } else if session.role == .responder, session.messagesReceived == 1 {
+            runs[id]?.offer = session
+        }
+    }
+
+    /// An initiator that agrees with the responder's list ends the round without another message.
+    /// That is usual during constant writes, which make the summaries differ only for a moment.
+    mutating func roundEnded(on id: LinkID) {
+        guard let session: SyncSession = runs[id]?.offer.take() else { return }
+        list(session.scopesByNumber, of: session.subset, on: id)
+    }
+
+    private mutating func list(_ scopes: [Scope], of subset: ScopeSubset, on id: LinkID) {
+        guard var run = runs[id], !run.isListed else { return }
         run.queued = Set(run.queued + scopes).sorted()
         run.listedSubsets.insert(subset)
         let listed: Int = run.listedSubsets.count(where: { $0.count == subset.count })

@@ -76,7 +76,7 @@ package struct SyncSession: Sendable {
     package private(set) var subset: ScopeSubset = .all
     /// A cache that lasts for one message.
     private var tries: [Scope: AuthorTrie] = [:]
-    private var scopesByNumber: [Scope] = []
+    package private(set) var scopesByNumber: [Scope] = []
     private var encodedRoots: [UInt8] = []
     /// The scopes under the initiator's summary.
     private var ownScopes: [Scope] = []
