@@ -15,6 +15,9 @@ struct Sync: AsyncParsableCommand {
             It asks every linked peer. It fails without a link, or if a server of this site or the \
             centre is unreachable. At the centre, an offline site fails it only if it is named.
 
+            The proof covers only the servers that it lists as in sync. One server responds for a \
+            named site, and only a site's gateway has a link to the centre.
+
             It also shows the scopes whose Merkle roots differed, and what was transferred. Servers \
             repair those by themselves, so the last repair is shown too, with its age.
 

@@ -88,6 +88,7 @@ struct SyncGoal {
         if targets.isEmpty, state.centre == .unknown, !own.isCentral || isUnfilled {
             lines += seedFailures(in: state)
             if lines.isEmpty, isIsolated { lines = ["this server has not found any peer yet"] }
+            if lines.isEmpty, !own.isCentral { lines = ["this site has not reached the centre"] }
         }
         let omitted: Int = lines.count - Self.failuresMax
         return omitted > 0 ? Array(lines.dropLast(omitted)) + ["and \(omitted) more"] : lines

@@ -135,6 +135,13 @@ def test_a_shop_that_has_never_linked_names_its_seed(mesh, closed_address):
     assert f"{closed_address}: no link; it is unreachable (Connection refused)" in failure(shop)
 
 
+def test_neighbours_that_have_never_reached_the_centre_fail(mesh):
+    first = Node(mesh, "a", ticket=mesh.ticket("a", "s1"))
+    second = Node(mesh, "b", f"--mesh-seeds={first.address}", ticket=mesh.ticket("b", "s1"))
+    settle(second, first)
+    assert "this site has not reached the centre" in failure(second)
+
+
 def test_an_offline_shop_fails_the_centre_only_if_it_is_named_or_the_last(centre):
     online, offline = centre.add("a", "s1"), centre.add("b", "s2")
     settle(centre, online, offline)
