@@ -50,8 +50,7 @@ final class NodeParts: Sendable {
         _ configuration: MeshConfiguration, backend: some StorageBackend, key: UnlockedKey?,
         logger base: Logger, clock: any NodeClock
     ) throws {
-        self.configuration = configuration
-        self.clock = clock
+        (self.configuration, self.clock) = (configuration, clock)
         uploads = ActiveUploads(clock: clock)
         logger = activityLog.recording(base, clock: clock)
         storage = try backend.open(configuration, key: key, logger: logger, clock: clock)

@@ -114,7 +114,7 @@ struct DigestRefresh {
         _ db: Database, _ log: LogKey, leaf: UInt64
     ) throws -> [(offset: UInt8, id: Digest)] {
         let first = leaf * DigestTree.leafSpan + 1
-        let range: [SQLValue] = log.values(in: first...first + DigestTree.leafSpan - 1)
+        let range: [SQLValue] = log.values(in: first...(first + DigestTree.leafSpan - 1))
         // A corrupt index may lead to rows of another leaf.
         func offset(_ sequence: UInt64) -> UInt8? {
             sequence &- first < DigestTree.leafSpan
