@@ -184,7 +184,6 @@ package struct Engine {
         switch message {
         case .commits, .credit, .window, .backfill, .have, .prune, .graft, .syncPlease, .syncTurn,
             .syncAnswer, .syncEnd, .barrierPassed:
-            if case .syncEnd = message { acks.mutual.roundEnded(on: id) }
             let action = try replicator.receive(message, on: link, own: links.own, now: now, &out)
             performSync(action, on: link, now)
         case .ackRequest, .ack, .probe, .probeReply, .barrierWanted:

@@ -76,7 +76,7 @@ struct MutualBarriers {
 
     /// An initiator that agrees with the responder's list ends the round without another message.
     /// That is usual during constant writes, which make the summaries differ only for a moment.
-    mutating func roundEnded(on id: LinkID) {
+    private mutating func roundEnded(on id: LinkID) {
         guard let session: SyncSession = runs[id]?.offer.take() else { return }
         list(session.scopesByNumber, of: session.subset, on: id)
     }
@@ -108,6 +108,7 @@ struct MutualBarriers {
         func isShared(_ scope: Scope) -> Bool {
             own.allows(.read, scope) && link.peer.replicates(scope)
         }
+        if !replicator.antiEntropy.isInRound(link.id) { roundEnded(on: link.id) }
         guard var run = runs.removeValue(forKey: link.id), var state = progress[link.node],
             now.since(run.requestedAt) < Barrier.lingerTime
         else { return }
