@@ -42,7 +42,7 @@ package final class TextDecoder {
             remedy = "check --encoding"
         } else if rest.prefix(while: { !$0.isLineBreak }).contains(0) {
             throw TableError(
-                "this is not text; use CSV, TSV, JSON or xlsx, or give --encoding utf16le for UTF-16 without a byte-order mark"
+                "this is not text; use CSV, TSV, JSON or xlsx, or give --encoding utf16le or utf16be for UTF-16 without a byte-order mark"
             )
         } else {
             encoding = "UTF-8"

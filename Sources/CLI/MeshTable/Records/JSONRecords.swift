@@ -66,7 +66,7 @@ package final class JSONRecords: InputRecords {
         let fields: [String] =
             options.key + options.optionalKey.filter { !Self.isEmpty($0, in: object) }
         let parts = try fields.map { try keyPart($0, of: object) }
-        let key = Array(parts.joined(separator: "/").utf8)
+        let key = Array(parts.map(\.text).joined(separator: "/").utf8)
         if object["deleted"] == Array("true".utf8),
             object.string("etag") != nil || object.string("scope").flatMap({ Scope($0) }) != nil
         {
@@ -74,8 +74,8 @@ package final class JSONRecords: InputRecords {
         }
         guard let (scope, value) = try exported(object) else {
             for (field, part) in zip(fields, parts)
-            where !options.allowsRoundedKeys && Bytes(part.utf8).isRoundedCode {
-                throw TableError.roundedKey(Bytes(part.utf8), in: field, line: object.line)
+            where !options.allowsRoundedKeys && part.written.isRoundedCode {
+                throw TableError.roundedKey(part.written, in: field, line: object.line)
             }
             var record = try ImportRecord(line: object.line, key: key, value: try value(of: object))
             if !options.isCounter {
@@ -100,7 +100,10 @@ package final class JSONRecords: InputRecords {
         return record
     }
 
-    private func keyPart(_ field: String, of object: JSONObject) throws(TableError) -> String {
+    /// A field's share of the key, and the same as the file spells it.
+    private typealias KeyPart = (text: String, written: Bytes)
+
+    private func keyPart(_ field: String, of object: JSONObject) throws(TableError) -> KeyPart {
         let names = object.members.map(\.name)
         guard let position = Header.position(of: field, in: names),
             case let (name, value) = object.members[position], value.first != UInt8(ascii: "n")
@@ -110,14 +113,15 @@ package final class JSONRecords: InputRecords {
                 line: object.line)
         }
         guard !Self.isEmpty(value) else { throw .emptyKey(name, line: object.line) }
-        if let text = object.string(name) { return text }
+        if let text = object.string(name) { return (text, Bytes(text.utf8)) }
         guard value.first != UInt8(ascii: "{"), value.first != UInt8(ascii: "[") else {
             throw TableError("the key field '\(field)' is an object or array", line: object.line)
         }
         let text = value[...].string
         // Booleans and numbers must keep these spellings, or a new import would create other keys.
-        if let flag = Bool(text) { return flag ? "1" : "0" }
-        return value.dropFirst().allSatisfy(\.isDigit) ? text : Double(text)?.description ?? text
+        if let flag = Bool(text) { return (flag ? "1" : "0", value[...]) }
+        let isInteger: Bool = value.dropFirst().allSatisfy(\.isDigit)
+        return (isInteger ? text : Double(text)?.description ?? text, value[...])
     }
 
     private func value(of object: JSONObject) throws(TableError) -> ImportRecord.Value {

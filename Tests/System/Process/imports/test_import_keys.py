@@ -82,6 +82,11 @@ class BadRows(unittest.TestCase):
                 self.assertEqual(run_import(copy, "-", "--key=key", input=exported), (ExitCode.SUCCESS, ""))
                 self.assertEqual(records(copy), {"1": {"sku": "1"}, key: {"sku": key}})
 
+    def test_a_rounded_key_is_refused_as_a_json_number_too(self):
+        file = sandbox.path / "rounded.ndjson"
+        file.write_text('{"sku":1}\n{"sku":2.1E+11}\n')
+        self.assert_refused(namespace(), file, r":2: the key '2\.1E\+11' in 'sku' .*--allow-rounded-keys")
+
     def test_what_the_server_would_refuse_is_found_first(self):
         (sandbox.path / "schema.json").write_text(json.dumps({"required": ["x"]}))
         for merge, row, message in (
