@@ -94,10 +94,14 @@ class Probe:
     def __init__(self, sandbox: Sandbox) -> None:
         mesh = Mesh(sandbox)
         self.centre, self.edge = mesh.join("centre"), mesh.join("edge", "shop")
+        ctl, keys = self.centre.ctl, f"--keys={mesh.keys}"
+        # A peer has the fields of a repair only if anti-entropy, and not broadcast, has brought it something.
+        self.centre.start()
+        ctl("namespace", "create", "menu", "--audience=all", "--writers=any", "--merge=register", keys)
+        self.centre.stop()
         self.edge.start()
         self.centre.start("--mesh-seeds", self.edge.address)
-        ctl, keys = self.centre.ctl, f"--keys={mesh.keys}"
-        ctl("namespace", "create", "menu", "--audience=all", "--writers=any", "--merge=register", keys)
+        eventually(lambda: self.edge.http("GET", "/v1/records/menu").status == 200, "the repair")
         ctl("token", "create", "--allow=menu:r", "--out=token")
         ctl("index", "create", "menu", "cents:number")
         (sandbox.path / "web").mkdir()
