@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import signal
 import sys
 import time
@@ -94,4 +95,6 @@ class Patroni(StoreTest):
         self.assertIsNot(find("primary"), primary)
         for query in ("", "?site=s1"):
             self.expect(hq, "orders", [(str(index), index) for index in range(20)], query)
-        self.assertNotIn("lease_lost", hq.log.read_text())
+        # The crash can cut off the response to a background commit, and the failover outlasts the wait for it.
+        restarts = re.findall(r"lease_lost: (.*)", hq.log.read_text())
+        self.assertIn(restarts, ([], ["Restarting because a transaction that was reported as failed has committed"]))
