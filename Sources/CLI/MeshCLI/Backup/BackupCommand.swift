@@ -43,10 +43,7 @@ struct BackupCommand: AsyncParsableCommand {
                 try verifier.consume(archive)
                 try stream.write(output)
             }
-            do { try stream.synchronize() } catch let error as SystemError {
-                // A redirection to a file can be synced, but a pipe cannot.
-                guard error.code == EINVAL else { throw error }
-            }
+            try stream.synchronizeUnlessPipe()
             Console.report("backed up \(try verifier.finish())\(suffix)")
         } else {
             let draft = try DraftFile(replacing: file)

@@ -34,7 +34,8 @@ final class DraftFile {
     ) async throws {
         guard canReplace(path) else {
             let device = try SystemFile(path, for: .write)
-            return try await produce { try device.write($0) }
+            try await produce { try device.write($0) }
+            return try device.synchronizeUnlessPipe()
         }
         let draft = try DraftFile(replacing: path, mode: mode)
         try await produce(draft.write)
@@ -102,5 +103,12 @@ final class DraftFile {
         try file.synchronize()
         posix_fadvise(file.descriptor, 0, 0, POSIX_FADV_DONTNEED)
         unsynced = 0
+    }
+}
+
+extension SystemFile {
+    /// A redirection to a file can be synced, but a pipe or a terminal cannot.
+    func synchronizeUnlessPipe() throws {
+        do { try synchronize() } catch let error as SystemError where error.code == EINVAL {}
     }
 }
