@@ -165,7 +165,8 @@ class FileTable {
 
   /** Creates the folder, and removes what crashed processes have left. */
   async #prepare() {
-    const created = this.#created ??= await mkdir(this.#folder, { recursive: true, mode: 0o700 });
+    const made = await mkdir(this.#folder, { recursive: true, mode: 0o700 });
+    const created = this.#created ??= made;
     for (let path = this.#folder; created && path.startsWith(created); path = dirname(path)) {
       await syncFolder(dirname(path));
     }
