@@ -108,6 +108,7 @@ struct MutualBarriers {
         func isShared(_ scope: Scope) -> Bool {
             own.allows(.read, scope) && link.peer.replicates(scope)
         }
+        // A responder has no timeout, so only the peer's `syncEnd` ends a round that has an offer.
         if !replicator.antiEntropy.isInRound(link.id) { roundEnded(on: link.id) }
         guard var run = runs.removeValue(forKey: link.id), var state = progress[link.node],
             now.since(run.requestedAt) < Barrier.lingerTime
