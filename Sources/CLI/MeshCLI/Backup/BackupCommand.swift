@@ -83,7 +83,7 @@ struct BackupCommand: AsyncParsableCommand {
     /// Standard output, a pipe or a device; nil for a regular file.
     private func openStream() throws -> SystemFile? {
         guard file == "-" || !DraftFile.canReplace(file) else { return nil }
-        let stream: SystemFile = file == "-" ? .standardOutput : try SystemFile(file, for: .write)
+        let stream: SystemFile = file == "-" ? .standardOutput : try DraftFile.stream(at: file)
         guard isatty(stream.descriptor) == 0 else {
             throw Failure("a backup cannot be written to a terminal; redirect it or name a file")
         }

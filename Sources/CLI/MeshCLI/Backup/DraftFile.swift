@@ -23,8 +23,21 @@ final class DraftFile {
     /// Whether a path is a regular file or absent. Renaming over a device or pipe would remove it.
     static func canReplace(_ path: String) -> Bool {
         var status = stat()
-        let isDescriptor = path == "/dev/stdout" || path.hasPrefix("/dev/fd/")
-        return !isDescriptor && (stat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG)
+        return descriptor(at: path) == nil
+            && (stat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG)
+    }
+
+    /// Opens what cannot be replaced. Reopening a descriptor would lose its offset and `>>`.
+    static func stream(at path: String) throws -> SystemFile {
+        guard let inherited = descriptor(at: path) else { return try SystemFile(path, for: .write) }
+        let copy: CInt = fcntl(inherited, F_DUPFD_CLOEXEC, 0)
+        guard copy >= 0 else { throw Failure.system("write", path) }
+        return SystemFile(owning: copy, name: path)
+    }
+
+    private static func descriptor(at path: String) -> CInt? {
+        if path == "/dev/stdout" { return STDOUT_FILENO }
+        return path.hasPrefix("/dev/fd/") ? CInt(path.dropFirst("/dev/fd/".count)) : nil
     }
 
     /// Stores what `produce` writes. A regular file keeps its old content unless all goes well.
@@ -33,7 +46,7 @@ final class DraftFile {
         _ produce: (_ write: ([UInt8]) throws -> Void) async throws -> Void
     ) async throws {
         guard canReplace(path) else {
-            let device = try SystemFile(path, for: .write)
+            let device = try stream(at: path)
             try await produce { try device.write($0) }
             return try device.synchronizeUnlessPipe()
         }

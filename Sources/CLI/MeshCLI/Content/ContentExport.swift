@@ -68,6 +68,8 @@ struct ContentExport: AsyncParsableCommand {
                 bar.advance(by: bytes.count)
             }
         }
-        Console.line("\(channel) \(release.release)")
+        // Standard output may be the archive.
+        let name: String = "\(channel) \(release.release)"
+        if DraftFile.canReplace(out) { Console.line(name) } else { Console.report(name) }
     }
 }

@@ -183,6 +183,31 @@ def test_a_failed_export_keeps_the_earlier_one(sandbox, centre):
     assert stick.read_bytes() == earlier
 
 
+@pytest.mark.parametrize("redirection", ["> stick", "| cat > stick"])
+def test_an_export_to_standard_output_is_the_archive_alone(sandbox, centre, redirection):
+    centre.publish(SITE)
+    export = [sandbox.programs / "meshctl", "content", "export", "web", f"--data={centre.data}"]
+    sandbox.run(*export, "--out=file")
+    sandbox.run("/bin/sh", "-c", f'"$@" --out=/dev/stdout {redirection}', "sh", *export)
+    assert (sandbox.path / "stick").read_bytes() == (sandbox.path / "file").read_bytes()
+
+
+@pytest.mark.parametrize("command", ["trust export /dev/stdout >> log", "trust export /dev/fd/3 3>> log"])
+def test_an_export_to_a_descriptor_appends_if_the_shell_does(sandbox, centre, command):
+    (sandbox.path / "log").write_text("earlier\n")
+    sandbox.run("/bin/sh", "-c", f'"$0" {command} --data="$1"', sandbox.programs / "meshctl", centre.data)
+    assert (sandbox.path / "log").read_text().startswith("earlier\n{")
+
+
+@pytest.mark.parametrize("target", ["/dev/stdout", "/dev/null"])
+def test_an_export_to_a_descriptor_or_a_device_is_synced(sandbox, centre, target):
+    export = [sandbox.programs / "meshctl", "trust", "export", target, f"--data={centre.data}"]
+    # Neither a pipe nor /dev/null can be synced, which is no failure.
+    sandbox.run(*export)
+    failing = ["-f", f"--output={sandbox.path / 'trace'}", "--trace=fsync", "--inject=fsync:error=EIO"]
+    assert f"{target}: Input/output error" in refusal(sandbox.run("/usr/bin/strace", *failing, *export, check=False))
+
+
 def test_links_and_unportable_names_are_refused(sandbox, centre):
     publish = ["content", "publish", "web", "web", "--keys=keys"]
     folder = sandbox.path / "web"
