@@ -166,7 +166,9 @@ class FileTable {
   /** Creates the folder, and removes what crashed processes have left. */
   async #prepare() {
     const made = await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-    const created = this.#created ??= made;
+    // An earlier try may have created folders further out, and failed to sync them.
+    if (made && made.length < (this.#created?.length ?? Infinity)) this.#created = made;
+    const created = this.#created;
     for (let path = this.#folder; created && path.startsWith(created); path = dirname(path)) {
       await syncFolder(dirname(path));
     }

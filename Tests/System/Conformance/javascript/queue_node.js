@@ -2,7 +2,7 @@
 // Two users take turns at a queue in files. The response to the first write is lost.
 /* global process */
 import assert from 'node:assert/strict';
-import { open as openFile, readlink } from 'node:fs/promises';
+import { mkdir, open as openFile, readlink, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { fileQueue, Site } from '../../../../Sources/Client/JavaScript/node/index.js';
 
@@ -47,6 +47,11 @@ const { waiting } = fileQueue('new/queue');
 const write = { name: 'b', method: 'PUT', path: '/v1/records/carts/b' };
 handles.sync = () => Promise.reject(new Error('the disk has failed'));
 await assert.rejects(waiting.add(write), /the disk has failed/);
+// The next try of this queue creates more folders than its first.
+await mkdir('outer/queue', { recursive: true });
+const removed = fileQueue('outer/queue').waiting;
+await assert.rejects(removed.add(write), /the disk has failed/);
+await rm('outer', { recursive: true });
 const synced = [];
 handles.sync = async function () {
   synced.push(await readlink(`/proc/self/fd/${this.fd}`));
@@ -54,3 +59,6 @@ handles.sync = async function () {
 };
 await waiting.add(write);
 for (const folder of ['.', 'new', 'new/queue']) assert(synced.includes(resolve(folder)), folder);
+synced.length = 0;
+await removed.add(write);
+for (const folder of ['.', 'outer', 'outer/queue']) assert(synced.includes(resolve(folder)), folder);
