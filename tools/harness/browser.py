@@ -7,6 +7,13 @@ from pathlib import Path
 
 from .sandbox import Sandbox
 
+FLAGS: tuple[str, ...] = (
+    *"--headless --no-sandbox --disable-gpu --disable-dev-shm-usage --no-proxy-server".split(),
+    # Even a headless browser starts processes to draw its toolbar, and one in reserve.
+    "--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,WebUIReloadButton,InitialWebUI,"
+    "PreloadTopChromeWebUI,SpareRendererForSitePerProcess",
+)
+
 
 @contextmanager
 def open_page(sandbox: Sandbox, url: str) -> Iterator[Path]:
@@ -14,8 +21,8 @@ def open_page(sandbox: Sandbox, url: str) -> Iterator[Path]:
     log = sandbox.path / "browser.log"
     browser = sandbox.spawn(
         "/usr/bin/chromium",
-        *"--headless --no-sandbox --disable-gpu --disable-dev-shm-usage --enable-logging=stderr".split(),
-        *"--remote-debugging-port=0 --user-data-dir=profile --no-proxy-server".split(),
+        *FLAGS,
+        *"--enable-logging=stderr --remote-debugging-port=0 --user-data-dir=profile".split(),
         "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
         url,
         log=log,

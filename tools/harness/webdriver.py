@@ -7,6 +7,7 @@ from typing import Any
 
 from selenium import webdriver  # type: ignore[import-not-found]
 
+from .browser import FLAGS
 from .sandbox import Sandbox
 
 # A name for loopback that the browser does not treat as a secure context, like an address on a LAN.
@@ -19,7 +20,8 @@ def chromium(sandbox: Sandbox) -> Iterator[Any]:
     options = webdriver.ChromeOptions()
     options.binary_location = "/usr/bin/chromium"
     for argument in (
-        *"--headless --no-sandbox --disable-gpu --disable-dev-shm-usage --no-proxy-server --hide-scrollbars".split(),
+        *FLAGS,
+        "--hide-scrollbars",
         f"--host-resolver-rules=MAP {LAN_HOST} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
         f"--user-data-dir={sandbox.path / 'profile'}",
         "--window-size=1280,900",

@@ -7,7 +7,7 @@ import sys
 import pytest
 from harness import BIN, old_programs
 
-pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.online, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.online, pytest.mark.early, pytest.mark.timeout(1800)]
 
 
 def test_apt_installs_a_signed_package_and_a_failure_restores_the_previous_one(command):

@@ -9,6 +9,8 @@ from harness import ExitCode, Mesh, Sandbox, eventually, old_programs
 from partitions.checker import slot
 from partitions.fleet import Fleet
 
+pytestmark = pytest.mark.early
+
 DELIVERED = "site=bistro&ack=delivered&wait=30s"
 NDJSON = {"Accept": "application/x-ndjson"}
 OMITTED = "no site was given"

@@ -11,6 +11,8 @@ from harness.server import request
 
 from ..tooling.node import Node
 
+pytestmark = pytest.mark.early
+
 
 def apply(centre, settings, servers=("a", "b")):
     """Declare the settings of the site york."""

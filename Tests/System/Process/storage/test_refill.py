@@ -14,6 +14,8 @@ import pytest
 from damage.trial import warnings
 from harness import ExitCode, Mesh, Sandbox, eventually, free_port
 
+pytestmark = pytest.mark.early
+
 RECORDS = "/v1/records/"
 GRACE_SECONDS = 10
 # A counter cell lists its last 64 increments.
