@@ -205,7 +205,8 @@ def test_an_export_to_a_descriptor_or_a_device_is_synced(sandbox, centre, target
     # Neither a pipe nor /dev/null can be synced, which is no failure.
     sandbox.run(*export)
     failing = ["-f", f"--output={sandbox.path / 'trace'}", "--trace=fsync", "--inject=fsync:error=EIO"]
-    assert f"{target}: Input/output error" in refusal(sandbox.run("/usr/bin/strace", *failing, *export, check=False))
+    result = sandbox.run("/usr/bin/strace", *failing, *export, check=False)
+    assert f"{target} cannot be used: Input/output error" in refusal(result)
 
 
 def test_links_and_unportable_names_are_refused(sandbox, centre):
