@@ -36,8 +36,9 @@ final class DraftFile {
     }
 
     private static func descriptor(at path: String) -> CInt? {
-        if path == "/dev/stdout" { return STDOUT_FILENO }
-        return path.hasPrefix("/dev/fd/") ? CInt(path.dropFirst("/dev/fd/".count)) : nil
+        let folder: String? = ["/dev/fd/", "/proc/self/fd/"].first { path.hasPrefix($0) }
+        if let folder { return CInt(path.dropFirst(folder.count)) }
+        return ["/dev/stdout": STDOUT_FILENO, "/dev/stderr": STDERR_FILENO][path]
     }
 
     /// Stores what `produce` writes. A regular file keeps its old content unless all goes well.

@@ -192,10 +192,10 @@ def test_an_export_to_standard_output_is_the_archive_alone(sandbox, centre, redi
     assert (sandbox.path / "stick").read_bytes() == (sandbox.path / "file").read_bytes()
 
 
-@pytest.mark.parametrize("command", ["trust export /dev/stdout >> log", "trust export /dev/fd/3 3>> log"])
-def test_an_export_to_a_descriptor_appends_if_the_shell_does(sandbox, centre, command):
+@pytest.mark.parametrize("target", ["/dev/stdout >>", "/dev/stderr 2>>", "/dev/fd/3 3>>", "/proc/self/fd/1 >>"])
+def test_an_export_to_a_descriptor_appends_if_the_shell_does(sandbox, centre, target):
     (sandbox.path / "log").write_text("earlier\n")
-    sandbox.run("/bin/sh", "-c", f'"$0" {command} --data="$1"', sandbox.programs / "meshctl", centre.data)
+    sandbox.run("/bin/sh", "-c", f'"$0" trust export {target} log --data="$1"', sandbox.programs / "meshctl", centre.data)
     assert (sandbox.path / "log").read_text().startswith("earlier\n{")
 
 
