@@ -20,16 +20,27 @@ final class DraftFile {
     private var isNamed = false
     private var unsynced = 0
 
-    /// Whether a path is a regular file or absent. Renaming over a device or pipe would remove it.
+    /// Renaming over a device or pipe would remove it.
     static func canReplace(_ path: String) -> Bool {
+        descriptor(at: path) == nil && isRegularOrAbsent(path)
+    }
+
+    static func isRegularOrAbsent(_ path: String) -> Bool {
         var status = stat()
-        return descriptor(at: path) == nil
-            && (stat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG)
+        return stat(path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG
     }
 
     /// Opens what cannot be replaced. Reopening a descriptor would lose its offset and `>>`.
     static func stream(at path: String) throws -> SystemFile {
         guard let inherited = descriptor(at: path) else { return try SystemFile(path, for: .write) }
+        // This program's own are sockets, have no type or have `FD_CLOEXEC`; 2 carries messages.
+        var status = stat()
+        guard inherited != STDERR_FILENO, fcntl(inherited, F_GETFD) == 0,
+            fstat(inherited, &status) == 0,
+            inherited == STDOUT_FILENO || ![0, S_IFSOCK].contains(status.st_mode & S_IFMT)
+        else {
+            throw Failure("\(path) is not open for this output; name a file, or /dev/stdout")
+        }
         let copy: CInt = fcntl(inherited, F_DUPFD_CLOEXEC, 0)
         guard copy >= 0 else { throw Failure.system("write", path) }
         return SystemFile(owning: copy, name: path)

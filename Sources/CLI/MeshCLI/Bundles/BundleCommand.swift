@@ -74,7 +74,7 @@ struct BundleCommand: AsyncParsableCommand {
         @OptionGroup var connection: Connection
 
         func run() async throws {
-            guard DraftFile.canReplace(file) else {
+            guard DraftFile.isRegularOrAbsent(file) else {
                 throw Failure("\(file) is not a regular file; name one")
             }
             let client: NodeClient = try connection.client()

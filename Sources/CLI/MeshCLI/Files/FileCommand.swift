@@ -47,7 +47,7 @@ struct FileCommand: ParsableCommand {
         private func send(_ options: NodeClient.WriteOptions) async throws -> WriteView {
             let mediaType: String = type ?? FileMediaType.of(path) ?? "application/octet-stream"
             let input: SystemFile = path == "-" ? .standardInput : try SystemFile(path)
-            if path != "-", DraftFile.canReplace(path) {
+            if path != "-", DraftFile.isRegularOrAbsent(path) {
                 return try await connection.client().files.put(
                     target.namespace, target.key, from: path, contentType: mediaType,
                     options: options)

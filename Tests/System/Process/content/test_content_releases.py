@@ -2,6 +2,7 @@
 """Publishing, serving, rolling back and staging content."""
 
 import gzip
+import json
 import random
 import shutil
 import time
@@ -192,11 +193,18 @@ def test_an_export_to_standard_output_is_the_archive_alone(sandbox, centre, redi
     assert (sandbox.path / "stick").read_bytes() == (sandbox.path / "file").read_bytes()
 
 
-@pytest.mark.parametrize("target", ["/dev/stdout >>", "/dev/stderr 2>>", "/dev/fd/3 3>>", "/proc/self/fd/1 >>"])
+@pytest.mark.parametrize("target", ["/dev/stdout >>", "/dev/fd/3 3>>", "/proc/self/fd/1 >>"])
 def test_an_export_to_a_descriptor_appends_if_the_shell_does(sandbox, centre, target):
     (sandbox.path / "log").write_text("earlier\n")
     sandbox.run("/bin/sh", "-c", f'"$0" trust export {target} log --data="$1"', sandbox.programs / "meshctl", centre.data)
-    assert (sandbox.path / "log").read_text().startswith("earlier\n{")
+    earlier, exported = (sandbox.path / "log").read_text().split("\n", 1)
+    assert earlier == "earlier"
+    assert json.loads(exported)["mesh_id"]
+
+
+def test_an_export_goes_to_no_descriptor_of_meshctl_itself(centre):
+    for target in ["/dev/stderr", *(f"/dev/fd/{number}" for number in range(2, 20))]:
+        assert "is not open for this output" in refusal(centre.attempt("trust", "export", target)), target
 
 
 @pytest.mark.parametrize("target", ["/dev/stdout", "/dev/null"])
