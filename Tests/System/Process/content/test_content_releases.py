@@ -196,7 +196,8 @@ def test_an_export_to_standard_output_is_the_archive_alone(sandbox, centre, redi
 @pytest.mark.parametrize("target", ["/dev/stdout >>", "/dev/fd/3 3>>", "/proc/self/fd/1 >>"])
 def test_an_export_to_a_descriptor_appends_if_the_shell_does(sandbox, centre, target):
     (sandbox.path / "log").write_text("earlier\n")
-    sandbox.run("/bin/sh", "-c", f'"$0" trust export {target} log --data="$1"', sandbox.programs / "meshctl", centre.data)
+    script = f'"$0" trust export {target} log --data="$1"'
+    sandbox.run("/bin/sh", "-c", script, sandbox.programs / "meshctl", centre.data)
     earlier, exported = (sandbox.path / "log").read_text().split("\n", 1)
     assert earlier == "earlier"
     assert json.loads(exported)["mesh_id"]
