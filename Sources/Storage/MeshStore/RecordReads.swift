@@ -203,12 +203,14 @@ extension StoreReader {
     /// - Parameters:
     ///   - includesLogs: whether log keys with several entries count too.
     ///   - isLast: sees each key of the result, and ends it early by returning true.
+    ///   - didRead: receives the number of stored records that were examined.
     /// - Returns: a page, and the next call's `after`, which is nil at the end.
     package func conflicts(
         in scope: Scope, after: RecordKey?, limit: Int, includesLogs: Bool = false,
-        isLast: (KeyState) -> Bool = { _ in false }
+        isLast: (KeyState) -> Bool = { _ in false }, didRead: (Int) -> Void = { _ in }
     ) throws -> (states: [KeyState], next: RecordKey?) {
         try read(allOf: scope) { snapshot in
+            defer { didRead(snapshot.recordsRead) }
             let scan = try snapshot.keysWithSiblings(
                 in: scope, after: after?.utf8 ?? [], limit: StoreLimits.keysPerConflictScan)
             var states: [KeyState] = []
@@ -222,6 +224,7 @@ extension StoreReader {
                     states.append(state)
                     isFull = isLast(state) || isFull || states.count == limit
                 }
+                if snapshot.recordsRead >= StoreLimits.recordsPerPage { isFull = true }
                 if isFull, index + 1 < scan.keys.count || scan.next != nil { return (states, key) }
             }
             return (states, try scan.next.map { try RecordKey(validating: $0) })

@@ -50,6 +50,8 @@ package enum StoreLimits {
     static let keysPerConflictScan = 20_000
     /// Keys with several versions that such a scan loads. Fields and counters often have several.
     static let statesPerConflictScan = 500
+    /// Stored records after which a page of keys or of conflicts ends. Each field is one.
+    package static let recordsPerPage: Int = 32_768
     /// Bytes of values in a page of changes.
     package static let pageBytes = 1 << 20
     /// Feed epochs that are remembered, one per start or clock step. Older cursors cannot resume.

@@ -52,6 +52,24 @@ private let orders = Scope("orders@site/s1")!
         }
     }
 
+    @Test func `ends a page after reading many bytes, although it sends none`() async throws {
+        let mesh = try TestMesh()
+        let centre = try await mesh.centre(["prices": .prices])
+        let store = try mesh.store(mesh.identity("a"))
+        #expect(try await store.reconcile(with: centre) != nil)
+        let large = [UInt8](repeating: 1, count: 65_536)
+        for round in 0..<25 {
+            let writes: [Write] = try (0..<14).map {
+                Write(.put, try RecordKey("bob/\(round)/\($0)"), contentType: "a/b", body: large)
+            }
+            _ = try await store.writer.write(WriteRequest(scope: prices, writes: writes))
+        }
+        let filter = FeedSubscription.Filter(scopes: { !$0.isBuiltIn }, keys: { _, _ in false })
+        var feed = try PagedFeed(store.reader, FeedSubscription(), filter: filter)
+        // Each value counts as 17 records, and a page ends after 4,000.
+        #expect(try drain(&feed).pages == 2)
+    }
+
     @Test(arguments: StoreKind.allCases)
     func `has every log entry and deletion in order, without reading the rest`(
         kind: StoreKind

@@ -24,6 +24,14 @@ package struct FeedConnection: Sendable {
         return try feed.nextPage(at: clock.uptime - opened)
     }
 
+    /// Call this between pages, even empty ones. It lets other tasks use the thread, holds back a
+    /// guest that has read too much, and throws once the client has gone.
+    package func pause() async throws {
+        await Task.yield()
+        await ReadMeter.current.get()?.pace()
+        try Task.checkCancellation()
+    }
+
     /// Waits for a change or a heartbeat. Call this only after a page that has caught up.
     ///
     /// - Returns: False if the feed has ended, the task is cancelled or the node stops.

@@ -42,18 +42,20 @@ package struct ConflictFinder: Sendable {
             return site.map { scope.audience == .site($0) } ?? true
         }
         var (page, rest, budget) = (Page(), scopes[...], PageBudget())
+        var recordsRead: Int = 0
         let epoch = store.epoch
         while let scope = rest.popFirst() {
             let found = try store.conflicts(
                 in: scope, after: start?.scope == scope ? start?.key : nil,
-                limit: limit - page.conflicts.count, includesLogs: true
-            ) { budget.spend(on: $0) }
+                limit: limit - page.conflicts.count, includesLogs: true,
+                isLast: { budget.spend(on: $0) }, didRead: { recordsRead += $0 })
             page.conflicts += found.states.map { state in
                 state.versions.map { MeshRecord($0, of: state, in: scope, epoch: epoch) }
             }
             page.next = found.next.map { "\(scope):\($0)" } ?? rest.first.map { "\($0):" }
             let isFull =
                 page.conflicts.count >= limit || scopes.count - rest.count >= Self.scopesPerPage
+                || recordsRead >= StoreLimits.recordsPerPage
             if found.next != nil || isFull || budget.isSpent { break }
         }
         return page

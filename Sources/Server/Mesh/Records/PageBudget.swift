@@ -2,12 +2,14 @@
 
 internal import MeshReplication
 internal import MeshRules
+internal import MeshStore
 
-/// Bounds the memory that one page of records takes, whatever number of keys was requested.
+/// Bounds the memory and time that one page of records takes, whatever number of keys was requested.
 struct PageBudget {
     private var remaining = 1 << 20
+    private var recordsLeft: Int = StoreLimits.recordsPerPage
 
-    var isSpent: Bool { remaining <= 0 }
+    var isSpent: Bool { remaining <= 0 || recordsLeft <= 0 }
 
     /// Counts a value. A control character counts as the six bytes of its JSON escape.
     mutating func spend(on body: [UInt8]) {
@@ -16,6 +18,7 @@ struct PageBudget {
 
     /// Counts all versions of a key, and returns whether the page must end after it.
     mutating func spend(on state: KeyState) -> Bool {
+        recordsLeft -= state.stored.count
         for version in state.versions { spend(on: version.record.body) }
         return isSpent
     }

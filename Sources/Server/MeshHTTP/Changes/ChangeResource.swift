@@ -119,6 +119,9 @@ extension Quota {
 
 /// Sends one client its changes, checkpoints and heartbeats.
 private struct FeedSender {
+    /// The longest silence while changes are skipped. Only a write shows that a client has gone.
+    private static let busyHeartbeat: Duration = .seconds(1)
+
     var reader: ChangeReader
     let format: FeedFormat
     let writer: ResponseWriter
@@ -131,14 +134,13 @@ private struct FeedSender {
         if isHeartbeatDue { reader.owesCheckpoint = true }
         while true {
             let (changes, isCaughtUp) = try reader.next()
-            if !changes.isEmpty || (!isCaughtUp && isHeartbeatDue) {
+            let isSilent: Bool = ContinuousClock.now - lastSent > Self.busyHeartbeat
+            if !changes.isEmpty || (!isCaughtUp && isSilent) {
                 try await writer.write(format.encode(changes))
                 lastSent = .now
             }
             if isCaughtUp { return }
-            // The filter may exclude a long run of changes. Let other tasks use this thread.
-            try Task.checkCancellation()
-            if changes.isEmpty { await Task.yield() }
+            try await reader.connection.pause()
         }
     }
 }

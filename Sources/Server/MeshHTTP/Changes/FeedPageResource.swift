@@ -89,7 +89,7 @@ private struct PageSender {
                 lastCaughtUp = isCaughtUp ? .now : nil
             }
             if isCaughtUp { break }
-            await Task.yield()
+            try await pager.connection.pause()
         }
         nextRead = .now + Self.interval
     }

@@ -28,7 +28,7 @@ package struct PagedFeed: Sendable {
 
     package struct Page: Sendable {
         /// Bounds the time in one snapshot and the size of a progress update.
-        private static let workMax = 4000
+        fileprivate static let workMax = 4000
 
         fileprivate let itemsMax: Int
         /// The events for a consumer that stores progress, in order.
@@ -254,7 +254,9 @@ package struct PagedFeed: Sendable {
     private mutating func fill(
         _ page: inout Page, from snapshot: any RecordSnapshot, at now: Duration
     ) throws {
-        while !page.isFull {
+        // An entry without an event may still be large, or need all the fields of its key.
+        let readEnd: Int = snapshot.recordsRead + Page.workMax
+        while !page.isFull, snapshot.recordsRead < readEnd {
             if startsWithErasures {
                 if try fitAllErasures(into: &page, from: snapshot) { startsWithErasures = false }
             } else if let scope = scopeBeingScanned {
