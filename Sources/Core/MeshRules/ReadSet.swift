@@ -63,8 +63,13 @@ package enum CorruptItem: Hashable, Sendable {
 /// be restored if its successor is revoked. To limit that storage fairly, superseded records are
 /// counted in *undo buckets*, by their author and the node that superseded them.
 package struct ReadSet: Sendable {
+    /// Even if each is an object with all its fields, this many keys are cheap enough to read.
+    static let keysPerStep: Int = 128
+
     /// Live versions of keys.
     package var keys: Set<KeyName> = []
+    /// The keys of each large request, which a store reads like `keys`, through `readBatches`.
+    private var batches: [[KeyName]] = []
     /// The heads of all logs of one node in one scope. The store also reads them for every node to
     /// which a version of `keys` refers.
     package var logsByNode: Set<NodeLogsID> = []
@@ -109,6 +114,29 @@ package struct ReadSet: Sendable {
         var reads = ReadSet()
         reads.certificates = [node]
         return reads
+    }
+
+    mutating func add(keysOfRequest names: [KeyName]) {
+        guard names.count > Self.keysPerStep else { return keys.formUnion(names) }
+        var seen: Set<KeyName> = Set(minimumCapacity: names.count)
+        batches.append(names.filter { seen.insert($0).inserted })
+    }
+
+    /// Reads the keys of large requests in steps, and gives up on one whose keys hold too much. The
+    /// transaction refuses that request.
+    ///
+    /// - Parameter read: Adds keys to the results, and returns the versions of at least these.
+    package func readBatches(_ read: ([KeyName]) throws -> [KeyName: [RecordVersion]]) rethrows {
+        for batch in batches {
+            var rest: ArraySlice<KeyName> = batch[...]
+            var weight: Int = 0
+            while !rest.isEmpty, weight <= WriteCost.recordsLoadedMax {
+                let names: [KeyName] = Array(rest.prefix(Self.keysPerStep))
+                let versions: [KeyName: [RecordVersion]] = try read(names)
+                for name in names { weight += WriteCost.weight(of: versions[name] ?? []) }
+                rest = rest.dropFirst(names.count)
+            }
+        }
     }
 }
 

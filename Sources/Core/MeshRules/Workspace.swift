@@ -90,6 +90,8 @@ struct Workspace {
         return versions
     }
 
+    func hasLoaded(_ names: [KeyName]) -> Bool { names.allSatisfy { loaded.keys[$0] != nil } }
+
     func counter(_ name: KeyName, writer: WriterGeneration, adding: Increment? = nil) -> CounterView
     {
         CounterView(

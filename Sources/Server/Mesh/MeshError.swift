@@ -59,6 +59,7 @@ extension WriteRefusal {
         case .outcomeUnknown: .outcomeUnknown
         case .generationEnded: .busy
         case .lockLost: .lockLost
+        case .unpaid: .rateLimited
         case .limit: .limit
         case .objection: .schemaViolated
         case .inBatch(_, let cause): cause.code

@@ -43,9 +43,13 @@ final class DictionarySnapshot: RecordSnapshot {
         var facts = ReadResults()
         for revocation in state.revocations { facts.revokedLogs.add(revocation) }
         for node in retiredNodes() { facts.revokedLogs.retire(node) }
-        for name in needs.keys {
-            facts.keys[name] = versions(of: name).map(\.version)
-            for version in facts.keys[name] ?? [] {
+        for name in needs.keys { facts.keys[name] = versions(of: name).map(\.version) }
+        needs.readBatches { names in
+            for name in names { facts.keys[name] = versions(of: name).map(\.version) }
+            return facts.keys
+        }
+        for (name, live) in facts.keys {
+            for version in live {
                 for node in [version.dot.author.node]
                     + version.record.context.dots.map(\.author.node)
                 {

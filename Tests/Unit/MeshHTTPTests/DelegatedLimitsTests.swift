@@ -104,6 +104,20 @@ import Testing
         #expect(other.spend(points: 20, at: time(0)) == nil)
     }
 
+    @Test func `let an admitted write pay the rest of its price, unless another has overdrawn`() {
+        let allowance = GuestAllowance()
+        let greedy: GuestAllowance.Account = allowance.account(of: "greedy", at: "a")
+        #expect(greedy.spend(points: 20, at: time(0)) == nil)
+        #expect(greedy.spend(points: 600, at: time(0)) == nil)
+        #expect(greedy.spend(points: 5000, paid: 600, at: time(0)) == nil)
+        #expect(greedy.spend(points: 5000, paid: 20, at: time(0)) != nil)
+        #expect(greedy.delay(at: time(0)) == .milliseconds(47_700))
+        let other: GuestAllowance.Account = allowance.account(of: "other", at: "a")
+        #expect(other.spend(points: 20, at: time(0)) == nil)
+        #expect(other.spend(points: 100, paid: 20, at: time(0)) == nil)
+        #expect(other.spend(points: 101, paid: 100, at: time(0)) != nil)
+    }
+
     @Test func `let an address write four large batches in 40 s, with a new token for each`() {
         let allowance = GuestAllowance()
         let batches: Int = (0..<400).count { (number: Int) -> Bool in

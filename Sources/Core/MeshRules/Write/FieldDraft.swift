@@ -22,6 +22,9 @@ struct FieldDraft {
     private var lifetime: Lifetime?
     /// Can be true although `lifetime` is nil, if a concurrent write made the object permanent.
     private var hasExpiringValues = false
+    /// The fields that patches have left unchanged, so that later ones need not parse them again.
+    private var targets: [[UInt8]: PatchTarget] = [:]
+    private var mergedBytes: Int = 0
 
     init(_ versions: [RecordVersion]) {
         let fieldVersions = versions.filter { $0.merge == .fields }
@@ -61,6 +64,9 @@ struct FieldDraft {
     }
 
     var hasValue: Bool { hasObjectMarker || !values.isEmpty }
+
+    /// What patches have added to `WriteCost.mergedBytes` since the last call.
+    mutating func takeMergedBytes() -> Int { exchange(&mergedBytes, with: 0) }
 
     /// An upper bound of the entries in the next version vector of a field or of the whole object.
     func contextSize(of part: [UInt8]) -> Int {
@@ -131,7 +137,9 @@ struct FieldDraft {
 
     /// Returns the records of the fields that a write changes, in the order of their names. An
     /// unchanged field gets none, so that it does not override a concurrent change.
-    private func differences(from members: [FieldObject.Member], isPatch: Bool) -> [RecordContent] {
+    private mutating func differences(
+        from members: [FieldObject.Member], isPatch: Bool
+    ) -> [RecordContent] {
         var changes: [RecordContent] = []
         var knownCount: Int = 0
         for (name, value) in members {
@@ -139,7 +147,7 @@ struct FieldDraft {
             if old != nil { knownCount += 1 }
             var new: [UInt8]? = value
             // A patch is merged into the field, whereas a put replaces it.
-            if isPatch { new = FieldObject.isNull(value) ? nil : Self.merged(value, into: old) }
+            if isPatch { new = FieldObject.isNull(value) ? nil : merged(value, into: name) }
             guard new != old || conflicting.contains(name) else { continue }
             changes.append(RecordContent(new == nil ? .delete : .put, field: name, body: new ?? []))
         }
@@ -181,11 +189,16 @@ struct FieldDraft {
     }
 
     /// Applies a merge patch to a field. If that changes nothing, the original bytes are returned.
-    private static func merged(_ patch: [UInt8], into current: [UInt8]?) -> [UInt8] {
-        let merged = FieldObject.merge(patch, into: current)
-        guard let current, current.first == UInt8(ascii: "{") else { return merged }
-        let reformattedCurrent = FieldObject.merge(Array("{}".utf8), into: current)
-        return merged == reformattedCurrent ? current : merged
+    private mutating func merged(_ patch: [UInt8], into name: [UInt8]) -> [UInt8] {
+        guard PatchTarget.isObject(patch) else { return patch }
+        let current: [UInt8] = values[name] ?? []
+        var target: PatchTarget = targets.removeValue(forKey: name) ?? PatchTarget(current)
+        if target.bytes != current { target = PatchTarget(current) }
+        if target.isChanged(by: patch, parsing: &mergedBytes) {
+            return FieldObject.merge(patch, into: values[name])
+        }
+        targets[name] = target
+        return current
     }
 
     private func checkLimits(

@@ -22,6 +22,7 @@ final class RequestPart: Sendable {
     let isDryRun: Bool
     let isRetry: Bool
     let skipsUnchanged: Bool
+    let isPaid: (@Sendable (WriteCost) -> Bool)?
     /// The keys of the responses that this server and its neighbours gave to earlier attempts. Both
     /// are empty if the request has no idempotency key.
     let entryKeys: (own: String, neighbours: String)
@@ -40,6 +41,7 @@ final class RequestPart: Sendable {
         writer = request.writer
         isRetry = request.isRetry
         skipsUnchanged = request.skipsUnchanged
+        isPaid = request.isPaid
         guard let requestID = request.identity?.id else {
             entryKeys = ("", "")
             increments = []
@@ -62,6 +64,8 @@ final class RequestPart: Sendable {
                 Increment(id: id, amount: amount), of: counter, isKeyOnly: isKeyOnly)
         }
     }
+
+    var keyNames: [KeyName] { writes.map { KeyName(scope: scope, key: $0.key) } }
 
     /// Returns nil if the write is not an increment, or if the request has no idempotency key.
     func increment(at index: Int) -> KeyedIncrement? {

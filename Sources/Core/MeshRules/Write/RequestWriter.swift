@@ -45,10 +45,9 @@ struct RequestWriter {
 
     static func addReads(of parts: [RequestPart], at node: NodeID, to reads: inout ReadSet) {
         if let token = parts.first?.fencingToken { reads.keys.insert(token.record) }
+        reads.add(keysOfRequest: parts.flatMap(\.keyNames))
         for part in parts {
-            reads.keys.reserveCapacity(reads.keys.count + part.writes.count + 1)
             for index in part.writes.indices {
-                reads.keys.insert(KeyName(scope: part.scope, key: part.writes[index].key))
                 if let series = part.writes[index].series {
                     SeriesAllocator.addReads(of: series, in: part.scope, to: &reads)
                 }
@@ -79,6 +78,11 @@ struct RequestWriter {
         else {
             throw .limit("a batch must have 1 to \(RuleLimits.batchWritesMax) writes")
         }
+        if first.requestWriteCount > ReadSet.keysPerStep,
+            !parts.allSatisfy({ work.hasLoaded($0.keyNames) })
+        {
+            throw WriteCost.tooManyRecords
+        }
         if first.fencingToken?.isSuperseded(in: work) == true { throw .lockLost }
         if KeyOnlyRequest.wasAppliedWithOtherKeys(parts, missing: replays.missingRecords, in: work)
         {
@@ -87,12 +91,15 @@ struct RequestWriter {
         // To make a refusal final, this server may have promised never to apply the request.
         try replays.checkFence(of: parts, in: work)
         var plans: [PartPlan]
+        var cost: WriteCost = WriteCost()
         do throws(WriteRefusal) {
-            plans = try plan(parts, with: &writer, in: &work)
+            plans = try plan(parts, cost: &cost, with: &writer, in: &work)
         } catch {
+            if first.isPaid?(cost.ofPlanning) == false { throw .unpaid(cost.ofPlanning) }
             // Report "outcome unknown" instead if records in transit could contradict the refusal.
             throw replays.downgradeIfUncertain(error, of: parts, rights: rights, in: work)
         }
+        if first.isPaid?(cost) == false { throw .unpaid(cost) }
         // A file's chunks must share one log, so refuse them if this server has begun a new log.
         if let author = first.requiredAuthor, author != writer.author.current {
             for case .write in plans { throw .generationEnded }
@@ -119,7 +126,8 @@ struct RequestWriter {
     }
 
     private func plan(
-        _ parts: [RequestPart], with writer: inout LogWriter, in work: inout Workspace
+        _ parts: [RequestPart], cost: inout WriteCost, with writer: inout LogWriter,
+        in work: inout Workspace
     ) throws(WriteRefusal) -> [PartPlan] {
         let receiptsByPart: [[Receipt]?] = replays.neighbourReceipts(for: parts, in: work)
         var plans: [PartPlan] = []
@@ -160,7 +168,7 @@ struct RequestWriter {
                     erasures: erasures[part.scope],
                     mayLackRecords: replays.missingRecords.mayAffect(part.scope))
             }
-            plans.append(.write(policy, try planner.plan(part, in: work)))
+            plans.append(.write(policy, try planner.plan(part, cost: &cost, in: work)))
         }
         return plans
     }

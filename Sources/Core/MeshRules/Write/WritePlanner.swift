@@ -36,7 +36,11 @@ struct WritePlanner {
     }
 
     /// Plans the writes in order, each against the state that the earlier ones will leave.
-    func plan(_ part: RequestPart, in work: Workspace) throws(WriteRefusal) -> WritePlan {
+    ///
+    /// - Parameter cost: That of the whole request so far. It also grows if the part is refused.
+    func plan(
+        _ part: RequestPart, cost: inout WriteCost, in work: Workspace
+    ) throws(WriteRefusal) -> WritePlan {
         var keys: [RecordKey: PlannedKey] = [:]
         // Skip the dictionary if no later write or patch validator will need a key's state.
         let tracksKeys: Bool = merge == .fields || Self.repeatsKey(part.writes)
@@ -45,10 +49,15 @@ struct WritePlanner {
         plan.steps.reserveCapacity(part.writes.count)
         for index in part.writes.indices {
             let write: Write = part.writes[index]
+            let isFirstVisit: Bool = keys[write.key] == nil
+            // A key that stayed in the dictionary would be copied when it changes.
             var key: PlannedKey =
-                keys[write.key] ?? state(of: KeyName(scope: part.scope, key: write.key), in: work)
+                keys.removeValue(forKey: write.key)
+                ?? state(of: KeyName(scope: part.scope, key: write.key), in: work)
+            if isFirstVisit { cost.recordsRead += WriteCost.weight(of: key.stored) }
             let step: PlannedWrite
             do throws(WriteRefusal) {
+                defer { cost.mergedBytes += key.fields?.takeMergedBytes() ?? 0 }
                 step = try self.step(for: write, at: index, of: part, key: &key, in: work)
             } catch {
                 let refusal: WriteRefusal = addingLaterShortages(
@@ -76,24 +85,32 @@ struct WritePlanner {
             }
             plan.steps.append(step)
             if tracksKeys { keys[write.key] = key }
+            if case .fields(let contents) = step { cost.add(contents, of: write) }
+            // A single write cannot be split, so every key must stay writable whatever it holds.
+            if part.requestWriteCount > 1 { try cost.checkLimitsOfBatch() }
+            try Self.checkSize(of: plan)
         }
         // A record without its writer would belong to nobody.
         if part.writes.contains(where: \.needsOwnership) {
             plan.byteCount += plan.writerByteCount
             plan.writerByteCount = 0
         }
+        try Self.checkSize(of: plan)
+        if let refusal = part.validator?(PatchResult.all(of: part.writes, keys)) { throw refusal }
+        return plan
+    }
+
+    private static func checkSize(of plan: WritePlan) throws(WriteRefusal) {
         guard plan.byteCount <= CommitHeader.recordBytesMax else {
             throw .limit(
-                "the batch has \(plan.byteCount) bytes of records; the limit is \(CommitHeader.recordBytesMax)"
+                "the batch has at least \(plan.byteCount) bytes of records; the limit is \(CommitHeader.recordBytesMax)"
             )
         }
         guard plan.recordCount <= CommitHeader.recordsMax else {
             throw .limit(
-                "the batch writes \(plan.recordCount) fields; the limit is \(CommitHeader.recordsMax)"
+                "the batch writes at least \(plan.recordCount) fields; the limit is \(CommitHeader.recordsMax)"
             )
         }
-        if let refusal = part.validator?(PatchResult.all(of: part.writes, keys)) { throw refusal }
-        return plan
     }
 
     /// Adds the size of a write's extensions for its writer and for a key-only request.

@@ -37,6 +37,8 @@ package enum WriteRefusal: Error, Hashable, Sendable {
     /// A higher number has superseded the request's `FencingToken`.
     case lockLost
     case limit(String)
+    /// The request costs more than `WriteRequest.isPaid` accepts.
+    case unpaid(WriteCost)
     /// The value violates its schema. See `WriteRequest.Part.validationError`.
     case objection(String)
     /// The write with this index in a client's batch was refused.
@@ -69,6 +71,8 @@ extension WriteRefusal: CustomStringConvertible {
         case .outcomeUnknown(let cause): cause.description
         case .generationEnded: "too many writes are waiting; try again"
         case .lockLost: "another writer has taken over, with a higher fencing token"
+        case .unpaid:
+            "this guest or those who share its allowance have read and written too many records; try again"
         case .inBatch(_, let cause): cause.description
         }
     }

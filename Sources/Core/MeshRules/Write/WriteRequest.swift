@@ -148,6 +148,8 @@ package struct WriteRequest: Sendable {
     package var isDryRun: Bool = false
     /// Whether a put needs no record if the register has its value already. See `UnchangedPuts`.
     package var skipsUnchanged: Bool = false
+    /// Whether the client has paid for a cost; nil if it need not. It must be a pure function.
+    package var isPaid: (@Sendable (WriteCost) -> Bool)?
 
     package init(
         _ first: Part, _ others: [Part] = [], idempotency: (name: String, request: Digest)? = nil

@@ -139,7 +139,7 @@ package struct RecordWriter: Sendable {
         _ write: PreparedWrite,
         done: @escaping @Sendable (Result<MeshWriteResult, MeshError>) -> Void
     ) {
-        coordinator.write(write.request, within: write.requirement.wait) {
+        GuestPayer.write(write.request, through: coordinating(write)) {
             [acknowledger, store] result in
             switch result {
             case .failure(let error):
@@ -170,9 +170,7 @@ package struct RecordWriter: Sendable {
         trial.isDryRun = true
         // The client may treat a refusal as final, so go through `coordinator`. Before refusing a
         // retry, `coordinator` makes the site's servers promise not to apply an earlier attempt.
-        return try await receipts(of: trial) {
-            coordinator.write(trial, within: write.requirement.wait, reply: $0)
-        }.isEmpty
+        return try await receipts(of: trial, through: coordinating(write)).isEmpty
     }
 
     /// Throws what `submit` would throw now, without any side effect.
@@ -183,8 +181,8 @@ package struct RecordWriter: Sendable {
     package func dryRun(_ write: PreparedWrite) async throws(MeshError) {
         var trial: WriteRequest = write.request
         trial.isDryRun = true
-        _ = try await receipts(of: trial) { reply in
-            writer.write(trial) { result in
+        _ = try await receipts(of: trial) { [writer] request, reply in
+            writer.write(request) { result in
                 guard case .failure(.refused(.floor(let shortage))) = result,
                     !shortage.isValueTooLow
                 else { return reply(result) }
@@ -193,11 +191,18 @@ package struct RecordWriter: Sendable {
         }
     }
 
+    private func coordinating(_ write: PreparedWrite) -> GuestPayer.Submit {
+        let wait: Duration = write.requirement.wait
+        return { [coordinator] request, reply in
+            coordinator.write(request, within: wait, reply: reply)
+        }
+    }
+
     private func receipts(
-        of request: WriteRequest, from start: (@escaping WriteCoordinator.Reply) -> Void
+        of request: WriteRequest, through submit: @escaping GuestPayer.Submit
     ) async throws(MeshError) -> [Receipt] {
         let result: Result<[Receipt], MeshError> = await withCheckedContinuation { done in
-            start { [store] outcome in
+            GuestPayer.write(request, through: submit) { [store] outcome in
                 switch outcome {
                 case .success(let receipts): done.resume(returning: .success(receipts))
                 case .failure(let error):

@@ -59,10 +59,17 @@ struct RequestRate: Sendable {
     func meter(_ call: Call, limit: BodyLimit) throws -> MeteredRequest? {
         guard case .token(let token) = call.access, token.isGuest else { return nil }
         let account: GuestAllowance.Account = delegated.account(of: token, in: call.request)
-        if call.request.isWrite {
-            let points = GuestAllowance.points(toWrite: call.request, limit: limit)
-            if let reason = account.spend(points: points, at: now) { throw refusal(reason) }
-        }
+        let isWrite: Bool = call.request.isWrite || call.request.isBatch
+        let advance: Int = isWrite ? GuestAllowance.points(toWrite: call.request, limit: limit) : 0
+        if isWrite, let reason = account.spend(points: advance, at: now) { throw refusal(reason) }
+        let payer = GuestPayer(
+            spend: { (points: Int, paid: Int) -> Bool in
+                let reason: String? = account.spend(
+                    points: advance + points, paid: advance + paid, at: self.now)
+                if reason != nil { self.onRefusal() }
+                return reason == nil
+            },
+            charge: { account.charge(records: $0 * GuestPayer.recordsPerPoint, at: self.now) })
         let meter = ReadMeter(
             charge: { account.charge(records: $0, at: self.now) },
             pace: {
@@ -70,7 +77,8 @@ struct RequestRate: Sendable {
                 if delay > .zero { try? await self.clock.sleep(for: delay) }
             })
         let holder: String = DelegatedRate.holder(of: token, in: call.request) ?? ""
-        return MeteredRequest(meter: meter, slot: QuotaClaim(on: guestStreams, for: holder))
+        return MeteredRequest(
+            meter: meter, payer: payer, slot: QuotaClaim(on: guestStreams, for: holder))
     }
 
     private func refusal(_ reason: String) -> Problem {

@@ -13,6 +13,8 @@ internal import NIOHTTP1
 /// The cost of a read is known only afterwards, so an allowance can be overdrawn. Requests are then
 /// refused until it has recovered.
 struct GuestAllowance: Sendable {
+    fileprivate typealias Bill = (share: Share, points: Int, paid: Int)
+
     fileprivate struct Share: Sendable {
         let limiter: RateLimiter<String>
         var client: String
@@ -21,11 +23,19 @@ struct GuestAllowance: Sendable {
 
         /// What a request costs in each allowance. A large one pays little into a common allowance,
         /// so that it stalls nobody, and its full price into one that only large requests need.
-        func bills(points: Int) -> [(share: Share, points: Int)] {
-            guard isCommon, points > GuestAllowance.smallPointsMax else { return [(self, points)] }
+        func bills(points: Int, paid: Int) -> [Bill] {
+            let small: Int = GuestAllowance.smallPointsMax
+            guard isCommon, points > small else { return [(self, points, paid)] }
             var large: Share = self
             large.client = "large " + client
-            return [(self, GuestAllowance.smallPointsMax), (large, points)]
+            return [(self, small, min(paid, small)), (large, points, paid > small ? paid : 0)]
+        }
+
+        /// Whether the allowance is used up, apart from what the request itself has paid.
+        func isSpent(before paid: Int, at now: NIODeadline) -> Bool {
+            let records: Int = paid * GuestPayer.recordsPerPoint
+            let own: TimeAmount = .microseconds(Int64(records * 1_000_000 / limiter.perSecond))
+            return debt(at: now) >= GuestAllowance.burst + own
         }
 
         /// Charges records, and returns the time until the allowance is full again.
@@ -40,14 +50,15 @@ struct GuestAllowance: Sendable {
 
         /// Pays, unless an allowance is used up. A refused guest takes nothing from the others.
         ///
+        /// - Parameter paid: how many of the points the same request has spent already.
         /// - Returns: the reason for a refusal, or nil.
-        func spend(points: Int, at now: NIODeadline) -> String? {
-            let bills: [(share: Share, points: Int)] = shares.flatMap { $0.bills(points: points) }
-            for (share, _) in bills where share.debt(at: now) >= GuestAllowance.burst {
+        func spend(points: Int, paid: Int = 0, at now: NIODeadline) -> String? {
+            let bills: [Bill] = shares.flatMap { $0.bills(points: points, paid: paid) }
+            for (share, _, own) in bills where share.isSpent(before: own, at: now) {
                 return "\(share.title) exceeded the allowance for reading and writing records"
             }
-            for (share, price) in bills {
-                _ = share.debt(adding: price * GuestAllowance.recordsPerPoint, at: now)
+            for (share, price, own) in bills {
+                _ = share.debt(adding: (price - own) * GuestPayer.recordsPerPoint, at: now)
             }
             return nil
         }
@@ -66,9 +77,7 @@ struct GuestAllowance: Sendable {
     /// An idle client may spend the points of this much time at once.
     private static let burst: TimeAmount = .seconds(5)
     private static let smallPointsMax: Int = 100
-    private static let recordsPerPoint: Int = 32
-    private static let pointsPerWrite: Int = 10
-    private static let bytesPerPoint: Int = 256
+    private static let recordsPerPoint: Int = GuestPayer.recordsPerPoint
 
     private let guests: RateLimiter<String> = RateLimiter(perSecond: 100 * recordsPerPoint)
     private let hosts: RateLimiter<String> = RateLimiter(perSecond: 200 * recordsPerPoint)
@@ -90,35 +99,47 @@ struct GuestAllowance: Sendable {
         return Account(shares: shares)
     }
 
-    /// The price of what a request writes. It is paid in advance, so that a burst cannot overdraw.
+    /// The price of the writes that a request shows. It is paid in advance, so that a burst cannot
+    /// overdraw. `GuestPayer` adds the rest.
     static func points(toWrite request: Request, limit: BodyLimit) -> Int {
         // The handler explains a malformed batch.
-        let batch = request.path == "/v1/batch" ? try? BatchReader.read(request.body) : nil
+        let batch = request.isBatch ? try? BatchReader.read(request.body) : nil
         let declared: Int? = request.headers[.contentLength].flatMap { Int($0) }
         let bytes: Int = limit.isStreamed ? declared ?? limit.bytes : request.body.count
-        return pointsPerWrite * (batch?.writes.count ?? 1)
-            + min(max(bytes, 0), limit.bytes) / bytesPerPoint
+        return GuestPayer.pointsPerWrite * (batch?.writes.count ?? 1)
+            + min(max(bytes, 0), limit.bytes) / GuestPayer.bytesPerPoint
     }
 }
 
-/// Runs a guest's request under a `ReadMeter`, including the streamed body of its response.
+extension Request {
+    /// This includes a dry run, which the writer plans like any batch.
+    var isBatch: Bool { path == "/v1/batch" || path == "/v1/batch/dry-run" }
+}
+
+/// Runs a guest's request under a `ReadMeter` and a `GuestPayer`. The meter also covers the
+/// streamed body of the response.
 struct MeteredRequest: Sendable {
     static let streamsPerGuest: Int = 16
 
     let meter: ReadMeter
+    let payer: GuestPayer
     /// The guest's slot for an endless response.
     let slot: QuotaClaim
 
     func running(_ result: HandlerResult) throws -> HandlerResult {
         switch result {
         case .now(let response): return .now(try pacing(response))
-        // Only writes reply by callback, and they have paid.
-        case .callback: return result
+        // Only writes reply by callback.
+        case .callback(let start):
+            return .callback { reply in GuestPayer.current.withValue(payer) { start(reply) } }
         case .blocking(let next):
             return .blocking { try running(try ReadMeter.current.withValue(meter) { try next() }) }
         case .later(let make):
             return .later {
-                try pacing(try await ReadMeter.current.withValue(meter) { try await make() })
+                let response: Response = try await GuestPayer.current.withValue(payer) {
+                    try await ReadMeter.current.withValue(meter) { try await make() }
+                }
+                return try pacing(response)
             }
         }
     }

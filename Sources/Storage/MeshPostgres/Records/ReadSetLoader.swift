@@ -4,7 +4,8 @@ internal import MeshCore
 internal import MeshReplication
 internal import MeshRules
 
-/// Loads a `ReadSet`, the data that a transaction step has requested, in at most two round trips.
+/// Loads a `ReadSet`, the data that a transaction step has requested, in at most two round trips,
+/// plus one for each step of `ReadSet.readBatches`.
 ///
 /// Queries are queued first and sent together. Each has a `Collector`, which copies its result into
 /// `ReadResults`. `ReadSet` documents the kinds of read; add a new one to `queueIndependent`.
@@ -35,6 +36,12 @@ struct ReadSetLoader {
         let requestedHeads = logs.logsByNode(reads.logsByNode.filter { cache[$0] == nil })
         for collect in queueIndependent(reads) + queueCommits(reads) { try collect(&loaded) }
         cache.merge(try requestedHeads.get()) { $1 }
+        try reads.readBatches { names in
+            for (name, rows) in try records.versions(of: names, cache: liveRecords).get() {
+                loaded.keys[name] = rows.map(\.version)
+            }
+            return loaded.keys
+        }
 
         // The second round trip loads the log heads and record rows that the first results name.
         let neededIDs = reads.logsByNode.union(Self.nodeLogsIDs(referencedBy: loaded.keys))

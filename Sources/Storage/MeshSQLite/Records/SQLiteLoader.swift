@@ -28,7 +28,11 @@ struct SQLiteLoader {
     func load(_ reads: ReadSet) throws -> ReadResults {
         var loaded = ReadResults()
         loaded.revokedLogs = try snapshot.trust.revokedLogs(db)
-        try addKeys(reads, &loaded)
+        try addKeys(Array(reads.keys), &loaded)
+        try reads.readBatches { names in
+            try addKeys(names, &loaded)
+            return loaded.keys
+        }
         for name in reads.logsByNode where loaded.logsByNode[name] == nil {
             loaded.logsByNode[name] = try snapshot.nodeLogs(name)
         }
@@ -76,9 +80,8 @@ struct SQLiteLoader {
         return loaded
     }
 
-    private func addKeys(_ reads: ReadSet, _ loaded: inout ReadResults) throws {
-        loaded.keys.reserveCapacity(reads.keys.count)
-        let all = Array(reads.keys)
+    private func addKeys(_ all: [KeyName], _ loaded: inout ReadResults) throws {
+        loaded.keys.reserveCapacity(loaded.keys.count + all.count)
         for start in stride(from: 0, to: all.count, by: AbsenceQuery.keysAtOnce) {
             let names = all[start...].prefix(AbsenceQuery.keysAtOnce)
             if try AbsenceQuery(db: snapshot.db, caches: snapshot.caches).areAbsent(names) {

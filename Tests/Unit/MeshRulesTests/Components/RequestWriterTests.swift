@@ -97,8 +97,9 @@ private let scope: Scope = RulesFixture.registers
         let planner = WritePlanner(
             author: fixture.clone.author, merge: .register,
             replays: ReplayLookup(missingRecords: MissingRecords()), succession: RightsSuccession())
+        var cost = WriteCost()
         return try planner.plan(
-            WriteRequest(scope: scope, writes: writes).parts[0], in: fixture.work)
+            WriteRequest(scope: scope, writes: writes).parts[0], cost: &cost, in: fixture.work)
     }
 
     @Test func `checks a condition against the earlier writes of the request`() throws {
