@@ -64,9 +64,7 @@ def staff(shop):
     """A token, once the shop has objects with many fields, with large fields and with deep ones."""
     token = create([shop], "staff", "cards:w", "sales:w")
     wide = [put(f"wide/{number}", members(512)) for number in range(WIDE_KEYS)]
-    large = [
-        put(f"large/{number}", nested(1, members(5500))) for number in range(LARGE_KEYS)
-    ]
+    large = [put(f"large/{number}", nested(1, members(5500))) for number in range(LARGE_KEYS)]
     deep = [put(f"deep/{number}", nested(25, members(5500))) for number in range(10)]
     for write in wide + large + deep:
         assert post(shop, token, [write]).status == HTTPStatus.OK
@@ -79,26 +77,15 @@ def door(shop, staff):
 
 
 def test_patches_that_change_nothing_are_accepted(shop, staff):
-    assert (
-        post(shop, staff, [patch("large/0", {"x": {}})] * 1000).status == HTTPStatus.OK
-    )
+    assert post(shop, staff, [patch("large/0", {"x": {}})] * 1000).status == HTTPStatus.OK
 
 
 @pytest.mark.parametrize(
     ("writes", "cause"),
     [
-        (
-            [{"op": "delete", "key": f"wide/{number}"} for number in range(128)],
-            "stored records",
-        ),
-        (
-            [{"op": "delete", "key": f"wide/{number}"} for number in range(1000)],
-            "stored records",
-        ),
-        (
-            [patch(f"large/{number}", {"x": {}}) for number in range(LARGE_KEYS)],
-            "nested objects",
-        ),
+        ([{"op": "delete", "key": f"wide/{number}"} for number in range(128)], "stored records"),
+        ([{"op": "delete", "key": f"wide/{number}"} for number in range(1000)], "stored records"),
+        ([patch(f"large/{number}", {"x": {}}) for number in range(LARGE_KEYS)], "nested objects"),
     ],
     ids=["planned", "never_loaded", "merged"],
 )
@@ -121,68 +108,37 @@ def test_a_burst_of_a_guest_stores_one_wide_object_and_refuses_no_neighbour(shop
     greedy, other = delegate(shop, door), delegate(shop, door)
 
     def store(number):
-        return post(
-            shop, greedy, [put(f"guests/{greedy['name']}/{number}", members(500))]
-        ).status
+        return post(shop, greedy, [put(f"guests/{greedy['name']}/{number}", members(500))]).status
 
     with ThreadPoolExecutor(12) as pool:
-        assert (
-            sorted(pool.map(store, range(12)))
-            == [HTTPStatus.OK] + [HTTPStatus.TOO_MANY_REQUESTS] * 11
-        )
-    assert (
-        len(
-            shop.admin(
-                "GET", f"/v1/records/cards?prefix=guests/{greedy['name']}/"
-            ).json()["records"]
-        )
-        == 1
-    )
-    assert (
-        post(shop, other, [put(f"guests/{other['name']}/1", members(3))]).status
-        == HTTPStatus.OK
-    )
+        assert sorted(pool.map(store, range(12))) == [HTTPStatus.OK] + [HTTPStatus.TOO_MANY_REQUESTS] * 11
+    assert len(shop.admin("GET", f"/v1/records/cards?prefix=guests/{greedy['name']}/").json()["records"]) == 1
+    assert post(shop, other, [put(f"guests/{other['name']}/1", members(3))]).status == HTTPStatus.OK
 
 
 @pytest.mark.parametrize("path", ["/v1/batch", "/v1/batch/dry-run"])
 def test_a_guest_pays_for_merging(shop, staff, door, path):
     guest = delegate(shop, door)
     key = f"guests/{guest['name']}/deep"
-    assert (
-        post(shop, staff, [put(key, nested(25, members(5500)))]).status == HTTPStatus.OK
-    )
+    assert post(shop, staff, [put(key, nested(25, members(5500)))]).status == HTTPStatus.OK
     # Its 25 levels of 48 KiB cost more than the guest's 500 points, and the write itself only 10.
     deadline = time.monotonic() + 60
-    while (
-        response := post(shop, guest, [patch(key, nested(25, {}))], path)
-    ).status == HTTPStatus.TOO_MANY_REQUESTS:
+    while (response := post(shop, guest, [patch(key, nested(25, {}))], path)).status == HTTPStatus.TOO_MANY_REQUESTS:
         assert time.monotonic() < deadline
         time.sleep(1)
     assert response.status < HTTPStatus.MULTIPLE_CHOICES
-    assert (
-        shop.http("GET", "/v1/whoami", None, bearer(guest)).status
-        == HTTPStatus.TOO_MANY_REQUESTS
-    )
+    assert shop.http("GET", "/v1/whoami", None, bearer(guest)).status == HTTPStatus.TOO_MANY_REQUESTS
 
 
 def costly_batch(chance):
-    family, size = chance.choice(
-        [("wide", WIDE_KEYS), ("large", LARGE_KEYS), ("deep", 10), ("new", 1000)]
-    )
+    family, size = chance.choice([("wide", WIDE_KEYS), ("large", LARGE_KEYS), ("deep", 10), ("new", 1000)])
     spread = chance.choice([1, 10, size])
-    leaf = chance.choice(
-        [{}, {"0": 1}, {"0": 2}, members(512, None), members(5500, None), members(5500)]
-    )
+    leaf = chance.choice([{}, {"0": 1}, {"0": 2}, members(512, None), members(5500, None), members(5500)])
     value = nested(chance.choice([0, 1, 2, 25]), leaf)
-    shape = chance.choice(
-        [{"op": "patch", "value": value}] * 4
-        + [{"op": "put", "value": value}, {"op": "delete"}]
-    )
+    shape = chance.choice([{"op": "patch", "value": value}] * 4 + [{"op": "put", "value": value}, {"op": "delete"}])
     if shape["op"] != "delete" and chance.random() < 0.25:
         shape = shape | {"ttl": "1h"}
-    count = min(
-        chance.choice([1, 100, 1000, 1000]), 3_500_000 // (len(compact(shape)) + 30)
-    )
+    count = min(chance.choice([1, 100, 1000, 1000]), 3_500_000 // (len(compact(shape)) + 30))
     return [shape | {"key": f"{family}/{number % spread}"} for number in range(count)]
 
 
@@ -193,14 +149,7 @@ def test_generated_batches_are_answered_while_a_till_sells(shop, staff):
     def sell():
         statuses = set()
         while not statuses or not done.wait(0.05):
-            sale = request(
-                shop.http_port,
-                "PUT",
-                "/v1/records/sales/1",
-                {},
-                bearer(staff),
-                timeout=SECONDS_MAX,
-            )
+            sale = request(shop.http_port, "PUT", "/v1/records/sales/1", {}, bearer(staff), timeout=SECONDS_MAX)
             statuses.add(sale.status)
         return statuses
 
@@ -209,19 +158,8 @@ def test_generated_batches_are_answered_while_a_till_sells(shop, staff):
         try:
             for number in range(400 if is_soak() else 30):
                 response = post(shop, staff, costly_batch(chance))
-                assert (
-                    response.status == HTTPStatus.OK
-                    or response.json()["code"] == "limit"
-                ), (number, response.body)
+                assert response.status == HTTPStatus.OK or response.json()["code"] == "limit", (number, response.body)
         finally:
             done.set()
         assert till.result() <= {HTTPStatus.OK, HTTPStatus.CREATED}
-    assert (
-        int(
-            Path(f"/proc/{shop.process.pid}/status")
-            .read_text()
-            .split("VmHWM:")[1]
-            .split()[0]
-        )
-        < MEMORY_MAX_KIB
-    )
+    assert int(Path(f"/proc/{shop.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) < MEMORY_MAX_KIB
