@@ -47,6 +47,7 @@ package enum QueryParameters {
         _ parameters: [Parameter], to query: inout Query, _ definition: IndexDefinition?
     ) throws {
         var parts: [Condition] = []
+        var size = QuerySize()
         for (name, value) in parameters {
             switch isFilter((name, value), definition) ? nil : name {
             case "site": query.sites = try QueryReader.sites(value)
@@ -75,9 +76,12 @@ package enum QueryParameters {
                 guard value.utf8.contains(UInt8(ascii: ".")) else {
                     throw Failure.unknown(name: name, value: value)
                 }
-                parts.append(try FilterReader.condition(name, value) { definition?.kind(of: $0) })
+                let part = try FilterReader.condition(name, value) { definition?.kind(of: $0) }
+                if case .contains(let pattern)? = part.uses.first?.test { try size.add(pattern) }
+                parts.append(part)
             }
         }
         query.condition = .all(parts)
+        try QuerySize.check(query)
     }
 }

@@ -6,11 +6,14 @@ package import MeshCore
 /// `Queries` specifies the format.
 package struct QueryReader {
     private var json: StrictJSON
+    private var size: QuerySize = QuerySize()
 
     private static let depthMax = 16
     /// The maximum number of conditions on one level of a selector, and of values in `$in`.
     private static let partsMax = 64
     private static let valuesMax = 200
+
+    private init(json: StrictJSON) { self.json = json }
 
     /// - Parameter site: the site to search if the query names none.
     package static func query(
@@ -18,7 +21,9 @@ package struct QueryReader {
     ) throws -> Query {
         try StrictJSON.check(bytes)
         var reader = QueryReader(json: try StrictJSON(bytes))
-        return try reader.query(Query(namespace, at: .one(site)))
+        let query: Query = try reader.query(Query(namespace, at: .one(site)))
+        try QuerySize.check(query)
+        return query
     }
 
     private mutating func query(_ empty: Query) throws -> Query {
@@ -179,7 +184,10 @@ package struct QueryReader {
             case "$nin": parts.append(.not(.field(path, .among(try scalars()))))
             case "$exists": parts.append(.field(path, .exists(try json.bool())))
             case "$beginsWith": parts.append(.field(path, .begins(try json.text())))
-            case "$regex": parts.append(.field(path, .contains(try Pattern(try json.text()))))
+            case "$regex":
+                let pattern = try Pattern(try json.text())
+                try size.add(pattern)
+                parts.append(.field(path, .contains(pattern)))
             case "$not": parts.append(.not(try field(path, depth: depth + 1)))
             case "$elemMatch":
                 guard path.list == nil else {

@@ -43,7 +43,7 @@ package struct QueryFootprint: Sendable {
         guard let test: FieldTest = use.test else { return 1 }
         switch test {
         case .matches(let pattern, _): return 1 + pattern.utf8.count
-        case .contains(let pattern): return 1 + pattern.text.utf8.count
+        case .contains(let pattern): return 1 + max(pattern.text.utf8.count, pattern.weight)
         default: return max(1, test.operands.count)
         }
     }

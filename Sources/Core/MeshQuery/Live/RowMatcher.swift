@@ -133,7 +133,7 @@ package struct RowMatcher {
 }
 
 extension [UInt8] {
-    package func containsBytes(_ run: ArraySlice<UInt8>) -> Bool {
+    func containsBytes(_ run: ArraySlice<UInt8>) -> Bool {
         guard let first = run.first else { return true }
         return indices.contains { self[$0] == first && self[$0...].starts(with: run) }
     }

@@ -3,8 +3,13 @@
 /// An ECMA-262 regular expression, matched by RE2 in time linear in the length of the text.
 package struct Pattern: Hashable, Sendable {
     package static let byteCountMax = 256
+    /// A match cannot be interrupted, and this much work can take a second. It allows an expression
+    /// without repeat counts on the longest value.
+    private static let workMax: Int = 1 << 25
 
     package let text: String
+    /// The most work for each byte of text. See `PatternTranslation.Fragment.weight`.
+    let weight: Int
     private let program: RE2Program
 
     package init(_ text: String) throws(QueryError) {
@@ -13,12 +18,23 @@ package struct Pattern: Hashable, Sendable {
         }
         self.text = text
         do throws(QueryError) {
-            let translation = try PatternTranslator.translate(text)
+            let translation = try PatternTranslator.translate(text, assertionWeight: 1)
             guard let plain = translation.plain else {
                 throw QueryError("lookahead is not supported in queries")
             }
+            weight = plain.weight
             program = try RE2Program(translation.flags + plain.searchSource)
         } catch { throw QueryError("'\(text)': \(error)") }
+    }
+
+    var memory: Int { program.memory }
+
+    /// Refuses a match that could take too long, before it starts.
+    package func checkCost(ofTextBytes count: Int) throws(QueryError) {
+        if count * weight <= Self.workMax { return }
+        throw QueryError(
+            "'\(text)' exceeded its limit of \(Self.workMax / weight) bytes for one text; use smaller repeat counts"
+        )
     }
 
     package func isFound(in text: some StringProtocol) -> Bool {

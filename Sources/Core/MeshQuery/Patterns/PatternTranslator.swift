@@ -11,11 +11,17 @@ struct PatternTranslator {
     /// Whether to accept syntax that version 0.1.0 allowed but ECMA-262 does not: `]` first in a
     /// class, `-` as a literal after an escape, and a repeat count without its `}`.
     private let isLenient: Bool
+    private let assertionWeight: Int
 
-    static func translate(_ text: String) throws(QueryError) -> PatternTranslation {
-        var strict = Self(rest: text[...].unicodeScalars, isLenient: false)
+    /// - Parameter assertionWeight: of `^`, `$`, `\b` and `\B`. It stays 0 for schemas, whose
+    ///   verdicts must not differ between releases.
+    static func translate(_ text: String, assertionWeight: Int = 0) throws(QueryError)
+        -> PatternTranslation
+    {
+        let scalars: Substring.UnicodeScalarView = text[...].unicodeScalars
+        var strict = Self(rest: scalars, isLenient: false, assertionWeight: assertionWeight)
         do { return try strict.expression() } catch {
-            var lenient = Self(rest: text[...].unicodeScalars, isLenient: true)
+            var lenient = Self(rest: scalars, isLenient: true, assertionWeight: assertionWeight)
             guard let translation = try? lenient.expression() else { throw error }
             return translation
         }
@@ -56,9 +62,9 @@ struct PatternTranslator {
     ) throws(QueryError) -> PatternTranslation {
         let atom: PatternTranslation
         switch first {
-        case "^", "$": return PatternTranslation(String(first))
-        case "\\" where take("b"): return PatternTranslation(#"\b"#)
-        case "\\" where take("B"): return PatternTranslation(#"\B"#)
+        case "^", "$": return PatternTranslation(String(first), weight: assertionWeight)
+        case "\\" where take("b"): return PatternTranslation(#"\b"#, weight: assertionWeight)
+        case "\\" where take("B"): return PatternTranslation(#"\B"#, weight: assertionWeight)
         case "(": atom = try group(depth: depth + 1)
         case "[": atom = PatternTranslation(try characterClass(), weight: 1)
         case ".": atom = PatternTranslation(PatternClassItem.anyButLineEnd, weight: 1)
