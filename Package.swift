@@ -110,6 +110,7 @@ var targets: [Target] = [
     system.installed("CRabbitMQ", apt: "librabbitmq-dev"),
     system.installed("CRdKafka", apt: "librdkafka-dev"),
     system.shim("CStatx"),
+    system.shim("CSQLiteHeap", links: ["sqlite3"]),
     system.shim("CRE2", links: ["re2"]),
     system.shim("CICU", links: ["icui18n", "icuuc"]),
     // It replaces a function of libc, so no library product may depend on it.
@@ -152,7 +153,8 @@ targets += [
     storage.library("MeshStore", list(rules, basics, ["MeshContent", "MeshIdentity"])),
     storage.library("MeshSQLite", list(store, basics, ["CStatx", "MeshIdentity"], sqlite)),
     storage.library("MeshPostgres", list(store, basics, ["CLibPQ", "MeshPQ"])),
-    storage.library("MeshIndex", list(store, basics, ["CICU", "MeshQuery"], sqlite)),
+    storage.library(
+        "MeshIndex", list(store, basics, ["CICU", "CSQLiteHeap", "MeshQuery"], sqlite)),
     storage.library(
         "MeshContentStore", list(crypto, basics, ["MeshContent", "MeshIdentity", "MeshStore"])),
     storage.compactLibrary(

@@ -27,7 +27,11 @@ package enum Collation {
         else { return }
         let code = sqlite3_create_collation_v2(
             connection, name, SQLITE_UTF8, UnsafeMutableRawPointer(collator),
-            { mesh_collator_compare(OpaquePointer($0), $2, $1, $4, $3) },
+            {
+                // A whole sort is one step of SQLite. Its result is dropped once the budget ends.
+                if WorkBudget.current?.mayContinue() == false { return 0 }
+                return mesh_collator_compare(OpaquePointer($0), $2, $1, $4, $3)
+            },
             { mesh_collator_close(OpaquePointer($0)) })
         if code != SQLITE_OK { mesh_collator_close(collator) }
     }

@@ -37,9 +37,13 @@ extension FieldIndex {
             }
         }
         do {
-            return try await Task(executorPreference: scanThread) { [self] in
-                try await translatingErrors(in: query.namespace) { try runSlice(query, declared) }
-            }.value
+            return try await CancellationFlag.observing { cancellation in
+                try await Task(executorPreference: scanThread) { [self] in
+                    try await translatingErrors(in: query.namespace) {
+                        try runSlice(query, declared, within: .forQuery(until: cancellation))
+                    }
+                }.value
+            }
         } catch let error as SQLError where error.primaryCode == SQLITE_FULL {
             throw QueryError(
                 "the scan needs more than \(PageCandidates.bytesMax >> 20) MiB; lower the limit, or index its fields"
@@ -47,13 +51,17 @@ extension FieldIndex {
         }
     }
 
-    private func runSlice(_ query: Query, _ declared: IndexDefinition?) throws -> ResultPage {
+    private func runSlice(_ query: Query, _ declared: IndexDefinition?, within budget: WorkBudget)
+        throws -> ResultPage
+    {
+        // A request that was abandoned in the queue must not use up its scan's token.
+        try budget.enforce {}
         var scan: RecordScan =
             try query.scan == .start
-            ? RecordScan(query, declared: declared, in: store, cache: scans.newest)
+            ? RecordScan(query, declared: declared, in: store, cache: scans.newest, within: budget)
             : scans.take(resumedBy: query)
-        try scan.runSlice(in: store)
-        var result: ResultPage = try scan.candidates.page(from: store)
+        try scan.runSlice(in: store, within: budget)
+        var result: ResultPage = try scan.candidates.page(from: store, within: budget)
         if query.wantsTotal {
             result.total = scan.candidates.matchCount
             result.warn(ofDuplicates: scan.candidates.duplicateCount, in: query.namespace)
@@ -94,15 +102,18 @@ extension FieldIndex {
         _ body:
             @escaping @Sendable (IndexFollower.NamespaceIndex, Database, StepMeter) throws -> Value
     ) async throws -> Value {
-        try await slots.run { [follower] allowance in
-            let attempt: @Sendable () throws -> Value = {
-                let (index, database) = try follower.completeIndex(spec)
-                return try database.read { db in
-                    try StepMeter.measure(db, allowance: allowance) { try body(index, db, $0) }
+        try await CancellationFlag.observing { cancellation in
+            try await slots.run { [follower] allowance in
+                let attempt: @Sendable () throws -> Value = {
+                    let (index, database) = try follower.completeIndex(spec)
+                    return try database.read { db in
+                        let budget = WorkBudget.forQuery(until: cancellation, allowance: allowance)
+                        return try StepMeter.measure(db, within: budget) { try body(index, db, $0) }
+                    }
                 }
+                // An index in memory has one connection, which queries share with its updates.
+                return try follower.path == nil ? await follower.queue.run(attempt) : attempt()
             }
-            // An index in memory has one connection, which queries share with its updates.
-            return try follower.path == nil ? await follower.queue.run(attempt) : attempt()
         }
     }
 
@@ -118,8 +129,6 @@ extension FieldIndex {
                 "parser stack", "Expression tree", "too many", "variable number", "LIKE or",
             ]
             switch error.primaryCode {
-            case SQLITE_INTERRUPT:
-                throw QueryError("the query exceeded its time limit; add filters to narrow it")
             case SQLITE_ERROR where complexityErrors.contains(where: message.hasPrefix):
                 throw QueryError("the query is too complex (\(message)); use fewer conditions")
             // The definition was replaced, or the index discarded, after the tables were chosen.

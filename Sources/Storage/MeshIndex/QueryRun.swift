@@ -100,7 +100,9 @@ struct QueryRun {
         } else {
             (rows, result.indexUse) = try search.run()
         }
-        let rowsUsed: Int = try load(rows.prefix(query.limit), into: &result)
+        let rowsUsed: Int = try meter.budget.exempting {
+            try load(rows.prefix(query.limit), into: &result)
+        }
         result.steps = meter.steps
         guard rows.count > rowsUsed else { return result }
         let byOffset = PageToken(after: query.page.cursor, offset: query.page.offset + rowsUsed)

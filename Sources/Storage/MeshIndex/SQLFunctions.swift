@@ -23,10 +23,18 @@ enum SQLFunctions {
         guard let expression = text(arguments?[0]), let subject = text(arguments?[1]) else {
             return sqlite3_result_int(context, 0)
         }
+        let budget: WorkBudget? = WorkBudget.current
+        guard budget?.mayContinue() != false else {
+            return sqlite3_result_error_code(context, SQLITE_INTERRUPT)
+        }
         do {
-            let isFound: Bool = try PatternFunction.pattern(expression).isFound(in: subject)
-            sqlite3_result_int(context, isFound ? 1 : 0)
-        } catch { sqlite3_result_error(context, "\(error)", -1) }
+            let pattern: Pattern = try PatternFunction.pattern(expression)
+            try pattern.checkCost(ofTextBytes: subject.utf8.count)
+            sqlite3_result_int(context, pattern.isFound(in: subject) ? 1 : 0)
+        } catch {
+            budget?.refuse(error)
+            sqlite3_result_error(context, "\(error)", -1)
+        }
     }
 
     private static func foldCase(_ context: OpaquePointer?, _ arguments: Arguments) {

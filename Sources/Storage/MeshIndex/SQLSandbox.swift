@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CSQLite
-internal import Glibc
 internal import MeshBasics
 internal import MeshCore
 internal import MeshCrypto
@@ -25,13 +24,19 @@ package struct SQLSandboxError: Error, Sendable {
 final class SQLSandbox {
     /// The number of SQLite instructions between checks of the time and memory limits.
     private static let stepsPerCheck: Int32 = 50
-    /// How much SQLite's memory use, over all connections, may grow during the statement.
-    private static let memoryMax: Int64 = 64 << 20
+    private static let memoryMax: Int = 64 << 20
+    /// Parts of SQLite's planner allocate nothing, so only the size of their input bounds them.
+    /// Their time is quadratic in it, and reaches a few seconds at this size.
+    private static let preparationMemoryMax: Int = 8 << 20
+    private static let instructionsMax: Int32 = 50_000
 
     private var connection: OpaquePointer?
-    private let deadline: UInt64
+    private let time: Duration
+    /// It starts with the first use, after the views have been created.
+    private lazy var budget: WorkBudget = WorkBudget(
+        of: "statement", time: time, bytes: SQLSandbox.memoryMax)
     private var steps: Int = 0
-    private let initialMemory = sqlite3_memory_used()
+    private var meteredFunctions: [MeteredFunction] = []
     /// The namespaces that may be read, by the root pages of their tables and indexes.
     private var rootPages: [Int64: String] = [:]
     /// The random names of the inner views, through which tables may be read.
@@ -62,17 +67,20 @@ final class SQLSandbox {
         let named: [FieldPath] = SQLView.builtInFields(namedIn: call.sql)
         if named.isEmpty { return plain }
         try plain.allowDoubleQuotedStrings(false)
-        do { sqlite3_finalize(try plain.prepare(call.sql)) } catch is SQLSandboxError {
-            return try SQLSandbox(path, indexes, adding: named, within: call.timeout)
+        let isSufficient: Bool = try plain.withinBudget {
+            guard let statement = try? plain.prepare(call.sql) else { return false }
+            sqlite3_finalize(statement)
+            return true
         }
-        return plain
+        if isSufficient { return plain }
+        return try SQLSandbox(path, indexes, adding: named, within: call.timeout)
     }
 
     init(
         _ path: String, _ indexes: [String: IndexTables], adding builtIn: [FieldPath] = [],
         within time: Duration
     ) throws {
-        deadline = Self.clock + UInt64(clamping: time.nanoseconds)
+        self.time = time
         let code = sqlite3_open_v2(path, &connection, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI, nil)
         guard code == SQLITE_OK else { throw lastError() }
         // This must come first, because changing it drops all temporary views.
@@ -99,7 +107,7 @@ final class SQLSandbox {
         for (limit, maximum) in [
             (SQLITE_LIMIT_LENGTH, 65_536), (SQLITE_LIMIT_SQL_LENGTH, 20_000),
             (SQLITE_LIMIT_COLUMN, 200), (SQLITE_LIMIT_EXPR_DEPTH, 100),
-            (SQLITE_LIMIT_COMPOUND_SELECT, 20), (SQLITE_LIMIT_VDBE_OP, 50_000),
+            (SQLITE_LIMIT_COMPOUND_SELECT, 20), (SQLITE_LIMIT_VDBE_OP, Self.instructionsMax),
             (SQLITE_LIMIT_ATTACHED, 0), (SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 100),
             (SQLITE_LIMIT_VARIABLE_NUMBER, 100), (SQLITE_LIMIT_TRIGGER_DEPTH, 0),
         ] as [(Int32, Int32)] { sqlite3_limit(connection, limit, maximum) }
@@ -151,9 +159,15 @@ final class SQLSandbox {
     ///
     /// The authorizer is not enough, because it is not called for columns that `USING` or `NATURAL`
     /// merge.
-    private func checkOpenedTables(_ sql: String) throws {
+    ///
+    /// - Returns: the bytecode's calls of functions, such as `like(2)`.
+    private func checkOpenedTables(_ sql: String) throws -> [String] {
+        var calls: [String] = []
         try each("EXPLAIN " + sql) { row in
             let code = sqlite3_column_text(row, 1).map { String(cString: $0) } ?? ""
+            if code == "Function", let name = sqlite3_column_text(row, 5) {
+                calls.append(String(cString: name))
+            }
             guard code.hasPrefix("Open") || code.hasPrefix("Reopen") || code.hasPrefix("VOpen")
             else { return }
             if ["OpenEphemeral", "OpenAutoindex", "OpenPseudo", "OpenDup"].contains(code) {
@@ -165,6 +179,7 @@ final class SQLSandbox {
             else { throw SQLSandboxError(reason: "not authorized") }
             namespacesRead.insert(namespace)
         }
+        return calls
     }
 
     private func run(_ sql: String) throws {
@@ -256,26 +271,29 @@ final class SQLSandbox {
         }
     }
 
-    /// Monotonic nanoseconds. The coarse clock lags a little, but is cheap to read millions of
-    /// times.
-    private static var clock: UInt64 {
-        var time = timespec()
-        clock_gettime(CLOCK_MONOTONIC_COARSE, &time)
-        return UInt64(clamping: time.tv_sec) &* 1_000_000_000 &+ UInt64(clamping: time.tv_nsec)
-    }
-
     private static func shouldInterrupt(_ context: UnsafeMutableRawPointer?) -> Int32 {
         guard let context else { return 1 }
         let sandbox = Unmanaged<SQLSandbox>.fromOpaque(context).takeUnretainedValue()
         sandbox.steps += Int(stepsPerCheck)
-        let isOverMemory = sqlite3_memory_used() - sandbox.initialMemory > memoryMax
-        return isOverMemory || clock > sandbox.deadline ? 1 : 0
+        return sandbox.budget.mayContinue() ? 0 : 1
+    }
+
+    private func withinBudget<T>(_ body: () throws -> T) throws -> T {
+        do { return try budget.enforce(body) } catch let refusal as QueryError {
+            throw SQLSandboxError(reason: refusal.description)
+        }
     }
 
     // MARK: Execution
 
     /// - Parameter admit: receives the namespaces that the statement reads, before it starts.
     func run(
+        _ call: SQLCall, into sink: inout some RowSink, admit: (Set<String>) throws -> Void
+    ) throws -> [FieldWarning] {
+        try withinBudget { try execute(call, into: &sink, admit: admit) }
+    }
+
+    private func execute(
         _ call: SQLCall, into sink: inout some RowSink, admit: (Set<String>) throws -> Void
     ) throws -> [FieldWarning] {
         caller = call.caller
@@ -294,9 +312,11 @@ final class SQLSandbox {
         }
         defer { sqlite3_finalize(statement) }
         try check(statement, call)
-        try admit(namespacesRead)
+        try budget.exempting { try admit(namespacesRead) }
         for (index, value) in call.arguments.enumerated() {
-            bind(value, Int32(index + 1), statement: statement)
+            guard bind(value, Int32(index + 1), statement: statement) == SQLITE_OK else {
+                throw lastError()
+            }
         }
         try read(statement, into: &sink)
         return warnings
@@ -311,25 +331,35 @@ final class SQLSandbox {
 
     /// Throws what SQLite finds wrong with a statement, unless that is an unknown table.
     func checkSyntax(of sql: String) throws {
-        do { sqlite3_finalize(try prepare(sql)) } catch let refusal as SQLSandboxError
-            where refusal.reason.hasPrefix("no such table")
-        {}
+        do {
+            try withinBudget { _ = sqlite3_finalize(try prepare(sql)) }
+        } catch let refusal as SQLSandboxError where refusal.reason.hasPrefix("no such table") {}
     }
 
     /// Makes the checks of `run` on a stored statement, and does not start it.
     func rehearse(_ call: SQLCall) throws {
         try allowDoubleQuotedStrings(true)
-        let statement: OpaquePointer = try prepare(call.sql)
-        defer { sqlite3_finalize(statement) }
-        try check(statement, call)
+        try withinBudget {
+            let statement: OpaquePointer = try prepare(call.sql)
+            defer { sqlite3_finalize(statement) }
+            try check(statement, call)
+        }
     }
 
     private func prepare(_ sql: String) throws -> OpaquePointer {
         var (statement, rest): (OpaquePointer?, UnsafePointer<CChar>?)
         let text = Array(sql.utf8CString)
+        let limitName: String = "preparation's memory limit"
         let (code, trailing) = text.withUnsafeBufferPointer { buffer -> (Int32, String) in
-            let code = sqlite3_prepare_v2(connection, buffer.baseAddress, -1, &statement, &rest)
+            let code: Int32 = budget.limiting(to: Self.preparationMemoryMax, named: limitName) {
+                sqlite3_prepare_v2(connection, buffer.baseAddress, -1, &statement, &rest)
+            }
             return (code, rest.map { String(cString: $0) } ?? "")
+        }
+        // SQLite reports too much bytecode in this way. A refusal by the budget overrides it.
+        if code == SQLITE_NOMEM {
+            throw SQLSandboxError(
+                reason: "the statement exceeded its limit of \(Self.instructionsMax) instructions")
         }
         guard code == SQLITE_OK else { throw lastError() }
         guard let statement else { throw SQLSandboxError(reason: "the statement is empty") }
@@ -350,13 +380,16 @@ final class SQLSandbox {
                     "wrong number of params: the statement takes \(sqlite3_bind_parameter_count(statement))"
             )
         }
-        try checkOpenedTables(call.sql)
+        let calls: [String] = try checkOpenedTables(call.sql)
+        meteredFunctions = try MeteredFunction.replace(amongCalls: calls, in: connection)
+        // Other functions can mean another plan.
+        if !meteredFunctions.isEmpty { _ = try checkOpenedTables(call.sql) }
         try checkWriterColumns()
     }
 
-    private func bind(_ value: Scalar, _ index: Int32, statement: OpaquePointer) {
+    private func bind(_ value: Scalar, _ index: Int32, statement: OpaquePointer) -> Int32 {
         let transient = unsafeBitCast(-1, to: sqlite3_destructor_type.self)
-        switch value {
+        return switch value {
         case .null: sqlite3_bind_null(statement, index)
         case .bool(let value): sqlite3_bind_int64(statement, index, value ? 1 : 0)
         case .integer(let value): sqlite3_bind_int64(statement, index, value)
@@ -379,8 +412,6 @@ final class SQLSandbox {
             switch sqlite3_step(statement) {
             case SQLITE_DONE: return
             case SQLITE_ROW: break
-            case SQLITE_INTERRUPT:
-                throw SQLSandboxError(reason: "the statement exceeded its time or memory limit")
             default: throw lastError()
             }
             let row = zip(columns, mayBeBoolean).map { Self.value(statement, $0, mayBeBoolean: $1) }

@@ -1,45 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import CSQLite
-internal import Dispatch
-internal import Glibc
 internal import MeshBasics
 internal import MeshSQL
 
-/// Counts the instructions that SQLite runs for a query, and enforces the query's time limit.
+/// Counts the instructions that SQLite runs for a query, within the query's `WorkBudget`.
 final class StepMeter {
-    private static let timeLimitNanoseconds: UInt64 = 5_000_000_000
-    /// Reading the CPU clock is a system call, so it happens only this often.
-    private static let cpuReadNanoseconds: UInt64 = 2_000_000
     /// A longer query has usually filled its connection's cache with pages that it read only once.
     private static let cachedStepsMax: Int = 1_000_000
     private static let resolution = 10
-    /// A regular expression can make one step slow, so the clock is read often.
-    private static let stepsPerClockRead = 200
 
+    let budget: WorkBudget
     private(set) var steps = 0
     private var limit: Int?
-    private var hasTimedOut = false
-    private let start: UInt64 = DispatchTime.now().uptimeNanoseconds
-    private let cpuStart: Duration = StepMeter.cpuTime
-    private var nextCPURead: UInt64 = StepMeter.cpuReadNanoseconds
-    private let allowance: QuerySlots.Allowance
 
-    private init(allowance: @escaping QuerySlots.Allowance) { self.allowance = allowance }
+    private init(_ budget: WorkBudget) { self.budget = budget }
 
-    /// Unlike elapsed time, this does not make a short query look long on a busy machine.
-    private static var cpuTime: Duration {
-        var time = timespec()
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-        return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
-    }
-
-    /// Beyond the time limit or the allowance, statements in `body` fail with `SQLITE_INTERRUPT`.
     static func measure<T>(
-        _ db: Database, allowance: @escaping QuerySlots.Allowance = { _ in true },
-        _ body: (StepMeter) throws -> T
-    ) rethrows -> T {
-        let meter = Unmanaged.passRetained(StepMeter(allowance: allowance))
+        _ db: Database, within budget: WorkBudget, _ body: (StepMeter) throws -> T
+    ) throws -> T {
+        let meter = Unmanaged.passRetained(StepMeter(budget))
         sqlite3_progress_handler(
             db.handle, Int32(resolution),
             { pointer in
@@ -51,7 +31,7 @@ final class StepMeter {
             ReadMeter.count(steps: meter.takeUnretainedValue().steps)
             if meter.takeRetainedValue().steps > cachedStepsMax { db.releaseMemory() }
         }
-        return try body(meter.takeUnretainedValue())
+        return try budget.enforce { try body(meter.takeUnretainedValue()) }
     }
 
     /// Returns nil if `body` exceeds the budget. It must only read, because SQLite rolls back the
@@ -60,7 +40,7 @@ final class StepMeter {
         limit = steps + budget
         defer { limit = nil }
         do { return try body() } catch let error as SQLError
-            where error.primaryCode == SQLITE_INTERRUPT && isOverBudget && !hasTimedOut
+            where error.primaryCode == SQLITE_INTERRUPT && isOverBudget && self.budget.mayContinue()
         {
             return nil
         }
@@ -74,14 +54,6 @@ final class StepMeter {
     /// - Returns: whether the statement may continue.
     private func tick() -> Bool {
         steps += Self.resolution
-        if !hasTimedOut, steps.isMultiple(of: Self.stepsPerClockRead) { hasTimedOut = !claimTime() }
-        return !hasTimedOut && !isOverBudget
-    }
-
-    private func claimTime() -> Bool {
-        let elapsed: UInt64 = DispatchTime.now().uptimeNanoseconds - start
-        if elapsed < nextCPURead { return true }
-        nextCPURead = elapsed + Self.cpuReadNanoseconds
-        return elapsed <= Self.timeLimitNanoseconds && allowance(Self.cpuTime - cpuStart)
+        return budget.mayContinue() && !isOverBudget
     }
 }

@@ -56,12 +56,12 @@ struct PageCandidates: Sendable {
     func newBatch() -> ScanBatch { ScanBatch(plan, end: end) }
 
     /// Counts the matches among further records, and keeps only the rows that the page may need.
-    mutating func add(_ scanned: consuming ScanBatch) throws {
+    mutating func add(_ scanned: consuming ScanBatch, within budget: WorkBudget) throws {
         var batch: ScanBatch = scanned
         // If the records arrive from worst to best, the best few rule out the others.
-        try insert(batch.takeBest(query.page.offset + query.limit + 2))
+        try insert(batch.takeBest(query.page.offset + query.limit + 2), within: budget)
         batch.narrow(to: end)
-        try insert(batch.rows)
+        try insert(batch.rows, within: budget)
         matchCount += batch.omittedCount
         duplicateCount += batch.duplicateCount
         if batch.omittedFields.isEmpty { return }
@@ -73,15 +73,15 @@ struct PageCandidates: Sendable {
     }
 
     /// The page, with the records as they are now.
-    func page(from store: StoreReader) throws -> ResultPage {
+    func page(from store: StoreReader, within budget: WorkBudget) throws -> ResultPage {
         try database.read { db in
-            try StepMeter.measure(db) { meter in
+            try StepMeter.measure(db, within: budget) { meter in
                 try QueryRun(query, tables, joined: nil, db: db, store: store).execute(meter)
             }
         }
     }
 
-    private mutating func insert(_ rows: [ScanBatch.Row]) throws {
+    private mutating func insert(_ rows: [ScanBatch.Row], within budget: WorkBudget) throws {
         if rows.isEmpty { return }
         let pruned: (matches: Int, end: SortKey?) = try database.write { db in
             let lastID = try db.integer("SELECT coalesce(max(id), 0) FROM \(tables.rows)")
@@ -94,7 +94,7 @@ struct PageCandidates: Sendable {
                 try writer.add(fields, of: name, entry: row.entry)
             }
             try writer.finish()
-            return try StepMeter.measure(db) { meter in
+            return try StepMeter.measure(db, within: budget) { meter in
                 try prune(db, countingAfter: Int64(lastID), meter: meter)
             }
         }

@@ -29,9 +29,10 @@ struct RecordScan: Sendable {
     private var newest: NewestKeys?
     private let cache: NewestKeysCache
 
-    init(_ query: Query, declared: IndexDefinition?, in store: StoreReader, cache: NewestKeysCache)
-        throws
-    {
+    init(
+        _ query: Query, declared: IndexDefinition?, in store: StoreReader, cache: NewestKeysCache,
+        within budget: WorkBudget
+    ) throws {
         guard let policy = try store.policies.current(of: query.namespace) else {
             throw StoreError.refused(.unknownNamespace(query.namespace))
         }
@@ -58,17 +59,17 @@ struct RecordScan: Sendable {
         // An unfiltered page needs the row of its cursor, its own rows and one more.
         nextBatchKeys = query.limit + 2
         self.cache = cache
-        if plan.isNewestFirst { try readNewest(query, plan, in: store) }
+        if plan.isNewestFirst { try readNewest(query, plan, in: store, within: budget) }
     }
 
     var isFinished: Bool { scopes.isEmpty }
 
-    mutating func runSlice(in store: StoreReader) throws {
+    mutating func runSlice(in store: StoreReader, within budget: WorkBudget) throws {
         let deadline: ContinuousClock.Instant = .now + Self.sliceTime
         var keysLeft: Int = Self.sliceKeys
         while !isFinished, keysLeft > 0, ContinuousClock.now < deadline {
             let keys: Int = min(nextBatchKeys, keysLeft)
-            try readBatch(of: keys, in: store)
+            try readBatch(of: keys, in: store, within: budget)
             keysLeft -= keys
             nextBatchKeys = min(2 * nextBatchKeys, Self.batchKeys)
         }
@@ -76,8 +77,9 @@ struct RecordScan: Sendable {
     }
 
     /// Finishes the scan at once if an earlier one has left the keys of the page.
-    private mutating func readNewest(_ query: Query, _ plan: ScanPlan, in store: StoreReader) throws
-    {
+    private mutating func readNewest(
+        _ query: Query, _ plan: ScanPlan, in store: StoreReader, within budget: WorkBudget
+    ) throws {
         let selection = NewestKeys.Selection(scopes: Set(scopes), prefix: query.condition.keyPrefix)
         newest = NewestKeys(of: query.namespace, selection, in: store)
         guard var known: NewestKeys = cache.take(selection), try known.catchUp(with: store) else {
@@ -94,7 +96,7 @@ struct RecordScan: Sendable {
             if let state: KeyState = try states.next() { try batch.add(state, in: name.scope) }
         }
         for scope in scopes { try store.repairs.requireComplete(scope) }
-        try candidates.add(batch)
+        try candidates.add(batch, within: budget)
         guard let end: SortKey = candidates.end, page.last.covers(end) else {
             candidates = try PageCandidates(for: query, plan: plan)
             return
@@ -104,7 +106,9 @@ struct RecordScan: Sendable {
         newest = nil
     }
 
-    private mutating func readBatch(of keys: Int, in store: StoreReader) throws {
+    private mutating func readBatch(of keys: Int, in store: StoreReader, within budget: WorkBudget)
+        throws
+    {
         var progress = Progress(batch: candidates.newBatch(), cursor: cursor, keysLeft: keys)
         while let scope: Scope = scopes.first, progress.hasBudget {
             progress.cursor = cursor
@@ -114,7 +118,7 @@ struct RecordScan: Sendable {
         }
         readCount += progress.batch.keyCount
         newest?.add(progress.batch.writes)
-        try candidates.add(progress.batch)
+        try candidates.add(progress.batch, within: budget)
         guard stopsAtFullPage, let last: [UInt8] = candidates.end?.key else { return }
         range.stop(after: last)
         cursor.stop(after: last)

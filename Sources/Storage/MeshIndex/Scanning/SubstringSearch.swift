@@ -1,24 +1,25 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import Glibc
 internal import MeshCore
 internal import MeshQuery
 
 /// A search without an index: each word must be in the key or in a string or number of the value.
 struct SubstringSearch: Sendable {
-    private let words: [[UInt8]]
+    private let words: [String]
 
-    init(_ text: String) throws {
-        words = try TextSearch.foldedWords(of: text).map { Array($0.utf8) }
-    }
+    init(_ text: String) throws { words = try TextSearch.foldedWords(of: text) }
 
     var isEmpty: Bool { words.isEmpty }
 
     func matches(key: RecordKey, body: [UInt8]) throws -> Bool {
         if words.isEmpty { return true }
-        let texts: [[UInt8]] = try (["\(key)"] + Self.texts(of: body)).map {
-            Array(try TextFolding.fold($0).utf8)
-        }
-        return words.allSatisfy { word in texts.contains { $0.containsBytes(word[...]) } }
+        let texts: [String] = try (["\(key)"] + Self.texts(of: body)).map(TextFolding.fold)
+        // `strstr` takes linear time, but stops at NUL. No word contains that or a space.
+        let joined: [CChar] =
+            texts.joined(separator: " ").utf8.map { CChar(truncatingIfNeeded: $0 == 0 ? 32 : $0) }
+        let terminated: [CChar] = joined + [0]
+        return words.allSatisfy { strstr(terminated, $0) != nil }
     }
 
     /// A value that is not JSON is one text, unless it is binary.

@@ -13,6 +13,7 @@ package final class SQLScheduler: Sendable {
     private static let waitingMax = 16
 
     private struct Waiter {
+        let id: Int
         let isOperator: Bool
         let continuation: CheckedContinuation<Void, any Error>
     }
@@ -33,28 +34,47 @@ package final class SQLScheduler: Sendable {
     }
 
     private let state = Mutex(State())
+    private let lastID: Atomic<Int> = Atomic(0)
 
-    /// Waits for a free slot, and runs `body` in it.
+    /// Waits for a free slot, and runs `body` in it. A cancelled task gives up its place.
     ///
     /// - Throws: `SQLQueueFull` if too many statements are waiting.
     package func withSlot<Value: Sendable>(
         isOperator: Bool, _ body: () async throws -> Value
     ) async throws -> Value {
-        try await withCheckedThrowingContinuation { continuation in
-            let isAdmitted = state.withLock { state -> Bool? in
-                if state.hasCapacity(isOperator) {
-                    state.begin(isOperator)
-                    return true
-                }
-                guard state.waiting.count < Self.waitingMax else { return nil }
-                state.waiting.append(Waiter(isOperator: isOperator, continuation: continuation))
-                return false
+        let id: Int = lastID.add(1, ordering: .relaxed).newValue
+        try await withTaskCancellationHandler {
+            try await withCheckedThrowingContinuation {
+                (continuation: CheckedContinuation<Void, any Error>) in
+                enter(Waiter(id: id, isOperator: isOperator, continuation: continuation))
             }
-            if isAdmitted == true { continuation.resume() }
-            if isAdmitted == nil { continuation.resume(throwing: SQLQueueFull()) }
+        } onCancel: {
+            withdraw(id)
         }
         defer { end(isOperator) }
         return try await body()
+    }
+
+    private func enter(_ waiter: Waiter) {
+        let outcome = state.withLock { state -> Result<Void, any Error>? in
+            if Task.isCancelled { return .failure(CancellationError()) }
+            if state.hasCapacity(waiter.isOperator) {
+                state.begin(waiter.isOperator)
+                return .success(())
+            }
+            guard state.waiting.count < Self.waitingMax else { return .failure(SQLQueueFull()) }
+            state.waiting.append(waiter)
+            return nil
+        }
+        if let outcome { waiter.continuation.resume(with: outcome) }
+    }
+
+    private func withdraw(_ id: Int) {
+        let waiter = state.withLock { state -> Waiter? in
+            guard let index = state.waiting.firstIndex(where: { $0.id == id }) else { return nil }
+            return state.waiting.remove(at: index)
+        }
+        waiter?.continuation.resume(throwing: CancellationError())
     }
 
     private func end(_ isOperator: Bool) {
