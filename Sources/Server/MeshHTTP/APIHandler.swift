@@ -247,7 +247,7 @@ final class APIHandler: RequestHandler {
                 let answer: HandlerResult = try metered?.running(result) ?? result
                 let audited =
                     Audit(call, to: match.route, in: activity)?.observing(answer) ?? answer
-                return try DiskGate(disk: disk).guarding(audited, to: match.route)
+                return try DiskGate(disk: disk).guarding(audited, of: request, to: match.route)
             })
     }
 

@@ -29,6 +29,10 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     private typealias Reading = (request: Request, terms: Acceptance)
 
+    /// A client that has gone looks like one that has only finished sending, so it gets this long.
+    private static let halfCloseGrace: TimeAmount = .seconds(1)
+
+    private let departure: ClientDeparture = ClientDeparture()
     private let server: HTTPServer
     private let monitor: TransferMonitor
     private let gate: ConnectionGuard?
@@ -87,6 +91,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
 
     func channelInactive(context: ChannelHandlerContext) {
         idleTimer.cancel()
+        departure.announce()
         stream?.cancel()
         streamedBody?.end(.failure(.bodyInterrupted))
         phase = .idle
@@ -98,6 +103,11 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         if case ChannelEvent.inputClosed? = event as? ChannelEvent {
             isInputClosed = true
             if stream != nil, streamEndsWithInput { return context.close(promise: nil) }
+            if isResponding {
+                context.eventLoop.scheduleTask(in: Self.halfCloseGrace) { [departure] in
+                    departure.announce()
+                }
+            }
             // Complete requests still get their responses; an incomplete body fails.
             return processPending(context)
         }
@@ -237,7 +247,7 @@ final class HTTPConnection: ChannelDuplexHandler, RemovableChannelHandler {
         idleTimer.noteActivity()
         gate?.noteRequest()
         let request: Request
-        do { request = try Request(head, from: peer) } catch {
+        do { request = try Request(head, from: peer, departure: departure) } catch {
             // The framing of an invalid head cannot be trusted, so the connection closes.
             var framing = head.framing
             framing.isKeptAlive = false

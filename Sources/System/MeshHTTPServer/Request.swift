@@ -7,13 +7,15 @@ package import NIOHTTP1
 package struct Request: Sendable {
     let head: RequestHead
     package let peer: Peer
+    /// Nil if the request has no connection of its own.
+    package let departure: ClientDeparture?
     /// Empty if the body is streamed.
     package var body: [UInt8] = []
     private var streamedBody: BodyReader?
 
-    init(_ head: RequestHead, from peer: Peer) throws {
+    init(_ head: RequestHead, from peer: Peer, departure: ClientDeparture? = nil) throws {
         try head.validate()
-        (self.head, self.peer) = (head, peer)
+        (self.head, self.peer, self.departure) = (head, peer, departure)
     }
 
     /// - Throws: `HTTPFailure` if the target is too long or the host is ambiguous.

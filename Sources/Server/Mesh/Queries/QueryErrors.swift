@@ -26,6 +26,8 @@ struct QueryErrors {
                 "the scan token was used, has expired or is from another server; start again with scan=true"
             )
         case is SQLQueueFull: MeshError(.busy, "too many SQL statements are waiting; try again")
+        case is CancellationError:
+            MeshError(.busy, "the query was cancelled, because its connection was closed")
         case is QueryQueueTimeout: MeshError(.busy, "too many slow queries are waiting; try again")
         case let building as IndexIncomplete where isConfined:
             MeshError(

@@ -128,7 +128,7 @@ extension QueryResource {
         Route(
             .GET, "/v1/records/\(.namespace)",
             summary: "List records in key order, or find them with filters such as price=lt.4000.",
-            permission: .authenticated, placement: .site, traits: [.takesFilters],
+            permission: .authenticated, placement: .site, traits: [.takesFilters, .endsWithClient],
             parameters: [
                 .site, .prefix,
                 .query(
@@ -164,7 +164,7 @@ extension QueryResource {
             .POST, "/v1/query/\(.namespace)",
             summary: "Find records with a selector.",
             permission: .authenticated, placement: .site, disk: .reads,
-            traits: [.siteInBody, .unaudited],
+            traits: [.siteInBody, .unaudited, .endsWithClient],
             parameters: headers,
             body: .json(QuerySchemas.query),
             responses: [.json(200, "The records.", schema: QuerySchemas.found), .notModified],

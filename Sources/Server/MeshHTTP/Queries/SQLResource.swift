@@ -125,7 +125,7 @@ extension SQLResource {
             .POST, "/v1/sql",
             summary: "The rows that a SELECT gives over the fields of all indexes.",
             permission: .authenticated, placement: .checkedByHandler, disk: .reads,
-            traits: [.unaudited],
+            traits: [.unaudited, .endsWithClient],
             body: .json(QuerySchemas.statement),
             responses: [rows],
             handler: .task { try await $0.sql.post($1) }),
@@ -138,7 +138,8 @@ extension SQLResource {
         Route(
             .GET, "/v1/statements/\(.name)",
             summary: "Run a saved statement with parameters from the query string.",
-            permission: .authenticated, placement: .checkedByHandler, traits: [.takesFilters],
+            permission: .authenticated, placement: .checkedByHandler,
+            traits: [.takesFilters, .endsWithClient],
             responses: [rows],
             handler: .task { try await $0.sql.run($1) }),
         Route(

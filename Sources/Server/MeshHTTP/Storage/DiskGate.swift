@@ -10,7 +10,9 @@ internal import MeshHTTPServer
 struct DiskGate: Sendable {
     let disk: DiskAccess
 
-    func guarding(_ result: HandlerResult, to route: Route) throws -> HandlerResult {
+    func guarding(_ result: HandlerResult, of request: Request, to route: Route) throws
+        -> HandlerResult
+    {
         switch result {
         case .now, .callback: return result
         case .blocking, .later: break
@@ -19,18 +21,21 @@ struct DiskGate: Sendable {
         if route.isUrgent { return result }
         if route.diskUse == .writes, let refusal: MeshError = disk.refusal { throw refusal }
         let kind: DiskWaiters.Kind = route.diskUse == .respondsDespiteFailure ? .diagnostics : .data
-        return .callback { reply in run(result, as: kind, reply: reply) }
+        let departure: ClientDeparture? =
+            route.traits.contains(.endsWithClient) ? request.departure : nil
+        return .callback { reply in run(result, as: kind, until: departure, reply: reply) }
     }
 
     private func run(
-        _ result: HandlerResult, as kind: DiskWaiters.Kind, reply: @escaping HandlerResult.Reply
+        _ result: HandlerResult, as kind: DiskWaiters.Kind, until departure: ClientDeparture?,
+        reply: @escaping HandlerResult.Reply
     ) {
         let waiters: DiskWaiters = disk.waiters
         let entered: DiskWaiters.RequestHandle? = waiters.enter(kind) { error in
             reply { throw error }
         }
         guard let handle = entered else { return }
-        Task(executorPreference: disk.readers) {
+        let task: Task<Void, Never> = Task(executorPreference: disk.readers) {
             guard waiters.isWaiting(handle) else {
                 waiters.leave(handle)
                 return
@@ -43,6 +48,7 @@ struct DiskGate: Sendable {
                 if waiters.leave(handle) { reply { throw reported } }
             }
         }
+        departure?.observe { task.cancel() }
     }
 
     /// Attributes an unexpected error, such as a failed index write, to a current disk fault.

@@ -48,6 +48,8 @@ final class Route: Sendable {
         case monitoring
         /// What one shard does not find, no shard has, so a 404 is not marked as partial.
         case notFoundIsFinal
+        /// It only reads and can be costly, so its task is cancelled when the client has gone.
+        case endsWithClient
     }
 
     struct Handler: Sendable {
