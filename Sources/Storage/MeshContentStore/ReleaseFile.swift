@@ -29,14 +29,17 @@ package final class ReleaseFile: Sendable {
     package static let pieceBytes = 256 << 10
 
     private let descriptor: CInt
+    private let index: Int
     private let entry: Manifest.File
     private let content: Digest
     private let stamps: StampTable
+    private let chunks: VerifiedChunks
 
     /// Opens the file and checks its type and size.
-    package init(_ index: Int, of layout: Layout, at path: String, stamps: StampTable)
-        throws(Failure)
-    {
+    package init(
+        _ index: Int, of layout: Layout, at path: String, stamps: StampTable,
+        chunks: VerifiedChunks = VerifiedChunks()
+    ) throws(Failure) {
         let entry: Manifest.File = layout.manifest.files[index]
         // Without O_NONBLOCK, a pipe in the file's place would block the caller for ever.
         let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
@@ -49,9 +52,11 @@ package final class ReleaseFile: Sendable {
             throw .damaged
         }
         self.descriptor = descriptor
+        self.index = index
         self.entry = entry
         content = layout.fileHashes[index]
         self.stamps = stamps
+        self.chunks = chunks
     }
 
     deinit { close(descriptor) }
@@ -80,7 +85,7 @@ package final class ReleaseFile: Sendable {
         if stamp == FileStamp(descriptor: descriptor) { stamps.record(stamp, content: content) }
     }
 
-    /// Reads the next piece, and checks its hashes unless the file still has the verified stamp.
+    /// Reads the next piece, and checks every chunk that it touches.
     ///
     /// - Returns: nil at the end of the range.
     package func read(_ cursor: inout Cursor) throws(Failure) -> ArraySlice<UInt8>? {
@@ -96,14 +101,13 @@ package final class ReleaseFile: Sendable {
         guard start < end else { return nil }
         try fill(&cursor.buffer, count: end - start, from: start)
         let bytes: [UInt8] = cursor.buffer
-        // A write updates the stamp before the data, so the stamp is compared after the read.
-        if verifiedStamp == nil {
-            var rest = bytes[...]
-            for chunk in entry.chunks[first..<cursor.chunk] {
-                let size = Int(chunk.byteCount)
-                guard Manifest.id(of: Array(rest.prefix(size))) == chunk.id else { throw .damaged }
-                rest = rest.dropFirst(size)
+        var rest = bytes[...]
+        for chunk in first..<cursor.chunk {
+            let size = Int(entry.chunks[chunk].byteCount)
+            guard chunks.matches(rest.prefix(size), chunk: chunk, of: entry, file: index) else {
+                throw .damaged
             }
+            rest = rest.dropFirst(size)
         }
         let last = min(end, range.upperBound)
         (cursor.offset, cursor.range) = (end, last..<range.upperBound)

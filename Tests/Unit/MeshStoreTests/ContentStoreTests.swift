@@ -81,7 +81,7 @@ import Testing
         try file.close()
     }
 
-    /// Whether a tree's first file would be served and linked without hashing.
+    /// Whether a tree's first file would be linked without hashing.
     private func isStamped(_ release: Files, in store: DiskContentStore) throws -> Bool {
         let tree = try #require(store.trees[release.id])
         let file = try ReleaseFile(0, of: tree.layout, at: tree.filePath(0), stamps: store.stamps)
@@ -430,6 +430,34 @@ import Testing
         #expect(store.read(releases[1].id, 0) == nil)
         #expect(try download(store, releases[2]) == 2)
         try expectIntact(releases[2], in: store)
+        try FileManager.default.removeItem(atPath: root)
+    }
+
+    @Test(arguments: [0, 4, 45_000, 89_999, 90_002], [false, true])
+    func `reads no byte that a disk has changed under a valid stamp`(offset: Int, wasRead: Bool)
+        throws
+    {
+        try Sodium.start()
+        let store = try DiskContentStore(root: root, reserve: 0)
+        var bytes: [UInt8] = randomBytes(90_003, 1)
+        let files: Files = release(["a": bytes])
+        try complete(files, in: store)
+        let tree = try #require(store.trees[files.id])
+        let path: String = tree.filePath(0)
+        let file = try ReleaseFile(0, of: tree.layout, at: path, stamps: store.stamps)
+        func read() throws -> ArraySlice<UInt8>? {
+            var cursor = ReleaseFile.Cursor(offset..<offset + 1)
+            return try file.read(&cursor)
+        }
+        for _ in 0..<(wasRead ? 2 : 0) { #expect(try read() == [bytes[offset]]) }
+
+        bytes[offset] ^= 0x80
+        chmod(path, 0o644)
+        try #require(FileHandle(forWritingAtPath: path)).write(Data(bytes))
+        utimes(path, [timeval(), timeval()])
+        store.stamps.record(FileStamp(fileAt: path), content: tree.layout.fileHashes[0])
+        #expect(file.verifiedStamp != nil)
+        #expect(throws: ReleaseFile.Failure.self) { try read() }
         try FileManager.default.removeItem(atPath: root)
     }
 

@@ -28,7 +28,8 @@ package struct VerifiedFile: Sendable {
         let tree: ServedTree = file.tree
         do throws(ReleaseFile.Failure) {
             handle = try ReleaseFile(
-                file.index, of: tree.layout, at: tree.path(file.index), stamps: tree.stamps)
+                file.index, of: tree.layout, at: tree.path(file.index), stamps: tree.stamps,
+                chunks: tree.chunks)
         } catch { throw Self.report(error, of: file, to: queue) }
         self.file = file
         self.queue = queue
