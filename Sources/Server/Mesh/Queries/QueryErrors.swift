@@ -27,7 +27,7 @@ struct QueryErrors {
             )
         case is SQLQueueFull: MeshError(.busy, "too many SQL statements are waiting; try again")
         case is CancellationError:
-            MeshError(.busy, "the query was cancelled, because its connection was closed")
+            MeshError(.busy, "the query was cancelled, because its client had gone")
         case is QueryQueueTimeout: MeshError(.busy, "too many slow queries are waiting; try again")
         case let building as IndexIncomplete where isConfined:
             MeshError(
