@@ -83,7 +83,7 @@ def test_patches_that_change_nothing_are_accepted(shop, staff):
 @pytest.mark.parametrize(
     ("writes", "cause"),
     [
-        ([{"op": "delete", "key": f"wide/{number}"} for number in range(128)], "stored records"),
+        ([patch(f"wide/{number}", {}) for number in range(128)], "stored records"),
         ([{"op": "delete", "key": f"wide/{number}"} for number in range(1000)], "stored records"),
         ([patch(f"large/{number}", {"x": {}}) for number in range(LARGE_KEYS)], "nested objects"),
     ],
