@@ -82,6 +82,11 @@ struct Meshctl: AsyncParsableCommand {
             CommandGroup(name: "Shell", subcommands: [ContextCommand.self, Completion.self]),
         ])
 
+    /// ArgumentParser takes a flag of the root from anywhere before `--`.
+    @Flag(help: "With any command: accept its risks without being asked.") var yes: Bool = false
+
+    func validate() { if yes { Consent.assume() } }
+
     /// Shows a terminal only the first screen of the help, which would otherwise scroll away.
     func run() throws {
         guard Console.isTerminal else { throw CleanExit.helpRequest() }

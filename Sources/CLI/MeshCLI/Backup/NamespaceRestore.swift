@@ -172,17 +172,9 @@ struct NamespaceRestore {
     }
 
     private func confirm(_ plan: RestorePlan) throws {
-        if options.consent.isGiven { return try options.consent.require(namespace, to: "write") }
-        if options.yes { return }
-        guard Console.isInteractive else {
-            throw Failure(
-                "nothing was written; add --yes to make \(Console.count(plan.writeCount, "write"))")
-        }
-        StandardStream.errors.write("make \(Console.count(plan.writeCount, "write"))? [y/N] ".utf8)
-        let response = readLine()?.stripped.lowercased()
-        guard response == "y" || response == "yes" else {
-            throw Failure("not confirmed; nothing was written")
-        }
+        let writes: String = Console.count(plan.writeCount, "write")
+        try options.consent.require(
+            ["\(writes) will replace what '\(namespace)' holds now"], naming: namespace)
     }
 
     private func apply(_ plan: RestorePlan) async throws {

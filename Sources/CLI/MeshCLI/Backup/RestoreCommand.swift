@@ -80,7 +80,6 @@ struct ValueOptions: ParsableArguments {
     @Flag(help: "Also delete the keys that were added since the backup.") var deleteAdded = false
     @Flag(help: "List every change and write nothing.") var dryRun = false
     @Option(repeating: "the namespace's name") var consent: Consent
-    @Flag(help: "Like --confirm, without the name.") var yes: Bool = false
 
     func validate() throws {
         guard let namespace else {

@@ -123,7 +123,6 @@ struct TicketCommand: AsyncParsableCommand {
         @Option(duration: .days, help: "Cancel all unused tickets older than this many days.")
         var olderThan: UInt64?
         @Option(repeating: "the word 'cancel'") var consent: Consent
-        @Flag(help: "Like --confirm, without the name.") var yes: Bool = false
         @OptionGroup var connection: Connection
 
         var keyUse: KeyUse? { .signature(by: .revoke) }
@@ -143,10 +142,7 @@ struct TicketCommand: AsyncParsableCommand {
                     "\(ticket.name)  \(ticket.server), created \(Console.date(ticket.created))")
             }
             guard !chosen.isEmpty else { return Console.report("no tickets to cancel") }
-            Console.line("! \(Self.warning)")
-            if !yes || consent.isGiven {
-                try consent.require("cancel", to: "cancel the listed tickets (\(chosen.count))")
-            }
+            try consent.require([Self.warning], naming: "cancel")
             try await folder.cancelUnused(chosen, at: client)
             Console.report("tickets cancelled: \(chosen.count)")
         }

@@ -32,7 +32,6 @@ struct Erase: KeyedCommand {
     @OptionGroup var keys: KeysOption
     @Flag(help: "Show what matches, and erase nothing.") var dryRun = false
     @Option(repeating: "the namespace's name") var consent: Consent
-    @Flag(help: "Like --confirm, without the name.") var yes: Bool = false
     @OptionGroup var waiting: ErasureWait
     @OptionGroup var connection: Connection
 
@@ -60,7 +59,7 @@ struct Erase: KeyedCommand {
         let drafts = try await preview(client)
         let letterDrafts: [Draft] = try await previewLetters(of: drafts, client)
         if dryRun { return }
-        guard yes || consent.isGiven || Console.isInteractive else {
+        guard consent.isGiven || Console.isInteractive else {
             throw Failure("no terminal to confirm on; give --yes. Nothing was erased", code: 64)
         }
         let folder = try keys.folder(for: connection)
@@ -68,9 +67,7 @@ struct Erase: KeyedCommand {
         let key = try folder.enrolKey(of: root)
         let erasures = try drafts.map { try sign($0, with: key, mesh: root.meshID) }
         let letters = try letterDrafts.map { try sign($0, with: key, mesh: root.meshID) }
-        if !yes || consent.isGiven {
-            try consent.require(namespace, to: "erase these keys for good")
-        }
+        try consent.require(["these keys are erased for good"], naming: namespace)
         // The letters go first, so that the keys still match if the command has to be repeated.
         for erasure in letters {
             _ = try await client.erase(erasure.encoded)

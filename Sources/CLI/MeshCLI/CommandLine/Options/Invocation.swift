@@ -14,7 +14,7 @@ struct Invocation {
 
     private var command: any ParsableCommand.Type = Meshctl.self
     private var path: [String] = []
-    /// The connection options that came before the last word of `path`.
+    /// The shared options that came before the last word of `path`.
     private var options: [String] = []
     private var rest: ArraySlice<String>
 
@@ -24,8 +24,8 @@ struct Invocation {
             if let child = command.configuration.subcommands.first(where: { $0.name == word }) {
                 command = child
                 path.append(rest.removeFirst())
-            } else if Connection.flags.contains(word.prefix { $0 != "=" }) {
-                let count: Int = word.contains("=") ? 1 : 2
+            } else if word == "--yes" || Connection.flags.contains(word.prefix { $0 != "=" }) {
+                let count: Int = word == "--yes" || word.contains("=") ? 1 : 2
                 options += rest.prefix(count)
                 rest = rest.dropFirst(count)
             } else {
@@ -54,7 +54,7 @@ struct Invocation {
         while let option = rest.popFirst() {
             // If a positional argument follows, the number may be the key, so it is not moved.
             guard option.hasPrefix("--") else { return arguments }
-            if !["--floor", "--retry"].contains(option), !option.contains("=") {
+            if !["--floor", "--retry", "--yes"].contains(option), !option.contains("=") {
                 _ = rest.popFirst()
             }
         }
@@ -89,11 +89,11 @@ struct Invocation {
             .first { !$0.isEmpty } ?? []
     }
 
-    /// ArgumentParser suggests by spelling alone, and so offers `--keys` for `--yes`.
+    /// ArgumentParser suggests by spelling alone, and so misses `--output` for `--json`.
     private func optionHint(for error: any Error) -> String? {
         let message: String = Meshctl.message(for: error)
         let replacements: [String: String] = [
-            "--yes": "--confirm", "-y": "--confirm", "--force": "--confirm", "--json": "--output",
+            "-y": "--yes", "--force": "--yes", "--confirm": "--yes", "--json": "--output",
             "--format": "--output",
         ]
         guard
@@ -101,7 +101,8 @@ struct Invocation {
                 message.hasPrefix("Unknown option '\($0.key)'")
             })
         else { return nil }
-        let isOffered: Bool = Meshctl.helpMessage(for: command).contains(" \(shared) <")
+        let isOffered: Bool =
+            shared == "--yes" || Meshctl.helpMessage(for: command).contains(" \(shared) <")
         let advice: String = isOffered ? "; did you mean \(shared)?" : "."
         return "unknown option '\(flag)'\(advice) See \(Self.quoted(["help"] + path))"
     }
