@@ -19,8 +19,6 @@ package final class ReleaseFile: Sendable {
         fileprivate var chunk = 0
         /// The file offset of the next chunk to read, whose index in the manifest is `chunk`.
         fileprivate var offset = 0
-        /// Reused for every piece, because each allocation of this size costs page faults.
-        fileprivate var buffer: [UInt8] = []
 
         package init(_ range: Range<Int>) { self.range = range }
     }
@@ -29,17 +27,15 @@ package final class ReleaseFile: Sendable {
     package static let pieceBytes = 256 << 10
 
     private let descriptor: CInt
-    private let index: Int
+    private let path: String
     private let entry: Manifest.File
     private let content: Digest
     private let stamps: StampTable
-    private let chunks: VerifiedChunks
 
     /// Opens the file and checks its type and size.
-    package init(
-        _ index: Int, of layout: Layout, at path: String, stamps: StampTable,
-        chunks: VerifiedChunks = VerifiedChunks()
-    ) throws(Failure) {
+    package init(_ index: Int, of layout: Layout, at path: String, stamps: StampTable)
+        throws(Failure)
+    {
         let entry: Manifest.File = layout.manifest.files[index]
         // Without O_NONBLOCK, a pipe in the file's place would block the caller for ever.
         let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
@@ -52,11 +48,10 @@ package final class ReleaseFile: Sendable {
             throw .damaged
         }
         self.descriptor = descriptor
-        self.index = index
+        self.path = path
         self.entry = entry
         content = layout.fileHashes[index]
         self.stamps = stamps
-        self.chunks = chunks
     }
 
     deinit { close(descriptor) }
@@ -69,9 +64,9 @@ package final class ReleaseFile: Sendable {
 
     /// Returns a function that checks with one system call that the verified file is unchanged, and
     /// has not been found corrupt since, in any tree.
-    package func watch(at path: String) -> (@Sendable () -> Bool)? {
+    package func watch() -> (@Sendable () -> Bool)? {
         guard let stamp = verifiedStamp else { return nil }
-        return { [stamps, content] in
+        return { [stamps, content, path] in
             FileStamp(fileAt: path) == stamp && stamps.vouches(for: stamp, content: content)
         }
     }
@@ -81,14 +76,25 @@ package final class ReleaseFile: Sendable {
         guard verifiedStamp == nil else { return }
         let stamp: FileStamp? = FileStamp(descriptor: descriptor).flatMap { $0.isRecent ? nil : $0 }
         var cursor = Cursor(0..<Int(clamping: entry.byteCount))
-        while try read(&cursor) != nil {}
+        let space: UnsafeMutableRawBufferPointer = .allocate(byteCount: spaceBytes, alignment: 16)
+        defer { space.deallocate() }
+        while try read(&cursor, into: space) != nil {}
         if stamp == FileStamp(descriptor: descriptor) { stamps.record(stamp, content: content) }
+    }
+
+    /// The space that any piece needs, with the rest of its first and last chunks.
+    package var spaceBytes: Int {
+        min(
+            Int(clamping: entry.byteCount), Self.pieceBytes + 2 * ContentSpecification.chunkBytesMax
+        )
     }
 
     /// Reads the next piece, and checks every chunk that it touches.
     ///
-    /// - Returns: nil at the end of the range.
-    package func read(_ cursor: inout Cursor) throws(Failure) -> ArraySlice<UInt8>? {
+    /// - Returns: where the piece lies in `space`; nil at the end of the range.
+    package func read(
+        _ cursor: inout Cursor, into space: UnsafeMutableRawBufferPointer
+    ) throws(Failure) -> Range<Int>? {
         let range = cursor.range
         var (start, end) = (cursor.offset, cursor.offset)
         var first = cursor.chunk
@@ -99,29 +105,31 @@ package final class ReleaseFile: Sendable {
             if end <= range.lowerBound { (start, first) = (end, cursor.chunk) }
         }
         guard start < end else { return nil }
-        try fill(&cursor.buffer, count: end - start, from: start)
-        let bytes: [UInt8] = cursor.buffer
-        var rest = bytes[...]
+        precondition(end - start <= space.count)
+        try fill(space, count: end - start, from: start)
+        var rest: Slice<UnsafeMutableRawBufferPointer> = space[...]
         for chunk in first..<cursor.chunk {
-            let size = Int(entry.chunks[chunk].byteCount)
-            guard chunks.matches(rest.prefix(size), chunk: chunk, of: entry, file: index) else {
+            let bytes = UnsafeRawBufferPointer(
+                rebasing: rest.prefix(Int(entry.chunks[chunk].byteCount)))
+            guard stamps.chunks.matches(bytes, chunk: chunk, of: entry, content: content) else {
+                // Later requests are then refused before their headers, while the repair waits.
+                stamps.forget(fileAt: path)
                 throw .damaged
             }
-            rest = rest.dropFirst(size)
+            rest = rest.dropFirst(bytes.count)
         }
         let last = min(end, range.upperBound)
         (cursor.offset, cursor.range) = (end, last..<range.upperBound)
-        return bytes[(range.lowerBound - start)..<(last - start)]
+        return (range.lowerBound - start)..<(last - start)
     }
 
-    private func fill(_ buffer: inout [UInt8], count: Int, from offset: Int) throws(Failure) {
-        if buffer.count < count { buffer = [UInt8](repeating: 0, count: count) }
+    private func fill(
+        _ space: UnsafeMutableRawBufferPointer, count: Int, from offset: Int
+    ) throws(Failure) {
         var filled = 0
         while filled < count {
-            let got: Int = buffer.withUnsafeMutableBytes { space in
-                let start: UnsafeMutableRawPointer? = space.baseAddress?.advanced(by: filled)
-                return pread(descriptor, start, count - filled, off_t(offset + filled))
-            }
+            let start: UnsafeMutableRawPointer? = space.baseAddress?.advanced(by: filled)
+            let got: Int = pread(descriptor, start, count - filled, off_t(offset + filled))
             guard got > 0 else { throw Self.failure(got < 0 ? errno : 0) }
             filled += got
         }

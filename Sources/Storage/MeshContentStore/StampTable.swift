@@ -7,7 +7,7 @@ internal import MeshIdentity
 internal import Synchronization
 
 /// Remembers the stamp that each file had when it was known to be intact, so that it is hashed
-/// again only if the stamp moves. Any thread may use the table.
+/// whole again only if the stamp moves. Any thread may use the table.
 ///
 /// Entries are keyed by inode, so the trees that share a file also share what is known about it. A
 /// lost or corrupt entry matches no file, and only costs hashing.
@@ -18,6 +18,8 @@ package final class StampTable: Sendable {
         let content: UInt64
     }
 
+    /// Checks each read, whatever the stamp says.
+    let chunks: VerifiedChunks = VerifiedChunks()
     private let path: String
     private let entries: Mutex<[UInt64: Entry]>
     private let hasChanged: Atomic<Bool> = Atomic(false)

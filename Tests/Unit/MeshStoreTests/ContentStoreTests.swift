@@ -447,7 +447,9 @@ import Testing
         let file = try ReleaseFile(0, of: tree.layout, at: path, stamps: store.stamps)
         func read() throws -> ArraySlice<UInt8>? {
             var cursor = ReleaseFile.Cursor(offset..<offset + 1)
-            return try file.read(&cursor)
+            var space = [UInt8](repeating: 0, count: file.spaceBytes)
+            let piece = try space.withUnsafeMutableBytes { try file.read(&cursor, into: $0) }
+            return piece.map { space[$0] }
         }
         for _ in 0..<(wasRead ? 2 : 0) { #expect(try read() == [bytes[offset]]) }
 
@@ -458,6 +460,7 @@ import Testing
         store.stamps.record(FileStamp(fileAt: path), content: tree.layout.fileHashes[0])
         #expect(file.verifiedStamp != nil)
         #expect(throws: ReleaseFile.Failure.self) { try read() }
+        #expect(file.verifiedStamp == nil)
         try FileManager.default.removeItem(atPath: root)
     }
 

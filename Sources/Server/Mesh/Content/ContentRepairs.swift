@@ -32,6 +32,11 @@ struct ContentRepairs {
     mutating func begin(_ manifest: Digest, suspects: Set<Int>, at now: Instant) -> Bool {
         guard let count = TreeRepair(manifest, on: contentStore)?.run(suspects: suspects), count > 0
         else {
+            if !suspects.isEmpty {
+                logger.log(
+                    .contentChanged,
+                    "A read of a content file failed its check, but the file is now intact")
+            }
             return false
         }
         let known = running[manifest]

@@ -92,7 +92,6 @@ final class ServedTree: Sendable {
     let layout: Layout
     let unicodePaths = UnicodePathIndex()
     let stamps: StampTable
-    let chunks = VerifiedChunks()
     private let folder: String
 
     init(_ manifest: Digest, _ layout: Layout, folder: String, stamps: StampTable) {

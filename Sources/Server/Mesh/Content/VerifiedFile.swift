@@ -2,6 +2,7 @@
 
 internal import Dispatch
 internal import MeshContentStore
+package import NIOCore
 internal import Synchronization
 
 package enum ServedFileError: Error {
@@ -28,8 +29,7 @@ package struct VerifiedFile: Sendable {
         let tree: ServedTree = file.tree
         do throws(ReleaseFile.Failure) {
             handle = try ReleaseFile(
-                file.index, of: tree.layout, at: tree.path(file.index), stamps: tree.stamps,
-                chunks: tree.chunks)
+                file.index, of: tree.layout, at: tree.path(file.index), stamps: tree.stamps)
         } catch { throw Self.report(error, of: file, to: queue) }
         self.file = file
         self.queue = queue
@@ -39,7 +39,7 @@ package struct VerifiedFile: Sendable {
     package var isVerified: Bool { handle.verifiedStamp != nil }
 
     /// Returns a function that checks with one system call that the verified file is unchanged.
-    package func watch() -> (@Sendable () -> Bool)? { handle.watch(at: file.tree.path(file.index)) }
+    package func watch() -> (@Sendable () -> Bool)? { handle.watch() }
 
     /// Checks the whole file. The check of a large one only starts; `read` is safe meanwhile.
     package func verify() async throws {
@@ -58,25 +58,36 @@ package struct VerifiedFile: Sendable {
     }
 
     /// Reads a range of at most `pieceBytes`.
-    package func read(_ range: Range<Int>) throws(ServedFileError) -> ArraySlice<UInt8> {
-        var cursor = ReleaseFile.Cursor(range)
-        return try read(&cursor) ?? []
+    package func read(_ range: Range<Int>) throws(ServedFileError) -> ByteBuffer {
+        var (cursor, piece) = (ReleaseFile.Cursor(range), ByteBuffer())
+        try read(&cursor, into: &piece)
+        // The response may be cached, and must not hold on to space that it does not use.
+        return range.count == file.byteCount ? piece : ByteBuffer(bytes: piece.readableBytesView)
     }
 
     /// Reads a range piece by piece. Blocks on the disk.
     package func read(
-        _ range: Range<Int>, into consume: (ArraySlice<UInt8>) async throws -> Void
+        _ range: Range<Int>, into consume: (ByteBuffer) async throws -> Void
     ) async throws {
-        var cursor = ReleaseFile.Cursor(range)
-        while let piece = try read(&cursor) { try await consume(piece) }
+        // One buffer serves every piece, because each allocation of this size costs page faults.
+        var (cursor, piece) = (ReleaseFile.Cursor(range), ByteBuffer())
+        while try read(&cursor, into: &piece) { try await consume(piece) }
     }
 
+    /// - Returns: false at the end of the range.
+    @discardableResult
     private func read(
-        _ cursor: inout ReleaseFile.Cursor
-    ) throws(ServedFileError) -> ArraySlice<UInt8>? {
-        do throws(ReleaseFile.Failure) { return try handle.read(&cursor) } catch {
-            throw Self.report(error, of: file, to: queue)
-        }
+        _ cursor: inout ReleaseFile.Cursor, into piece: inout ByteBuffer
+    ) throws(ServedFileError) -> Bool {
+        piece.clear(minimumCapacity: handle.spaceBytes)
+        do throws(ReleaseFile.Failure) {
+            let found: Range<Int>? = try piece.withVeryUnsafeMutableBytes {
+                space throws(ReleaseFile.Failure) in try handle.read(&cursor, into: space)
+            }
+            piece.moveWriterIndex(to: found?.upperBound ?? 0)
+            piece.moveReaderIndex(to: found?.lowerBound ?? 0)
+            return found != nil
+        } catch { throw Self.report(error, of: file, to: queue) }
     }
 
     private static func report(

@@ -142,16 +142,11 @@ private struct FileReply: Sendable {
         guard let range = response.selectRange(for: request, size: file.byteCount, tag: file.etag)
         else { return response }
         if range.count <= VerifiedFile.pieceBytes {
-            response.body = .bytes(ByteBuffer(bytes: try opened.read(range)))
+            response.body = .bytes(try opened.read(range))
         } else {
             // If corruption is found now, the connection closes short of the announced length.
             response.body = .stream { writer in
-                var buffer = ByteBuffer()
-                try await opened.read(range) { piece in
-                    buffer.clear()
-                    buffer.writeBytes(piece)
-                    try await writer.write(buffer)
-                }
+                try await opened.read(range) { try await writer.write($0) }
             }
         }
         return response
