@@ -268,7 +268,7 @@ targets += [
             ["MeshReplication"], basics, logging)),
     unit.tests("MeshCoreTests", ["MeshCore"]),
     unit.tests("MeshQueryTests", ["MeshCore", "MeshQuery"]),
-    unit.tests("MeshBackupTests", ["MeshBackup"]),
+    unit.tests("MeshBackupTests", list(crypto, ["MeshBackup"])),
     unit.tests("MeshTableTests", ["MeshTable", "MeshTableIO"]),
     unit.tests("MeshBridgeCoreTests", ["MeshAPI", "MeshBridgeCore", "MeshCore"]),
     unit.tests("MeshTrustTests", list(fixtures, ["CSodium"])),

@@ -94,7 +94,7 @@ def main() -> None:
         server.start()
         mesh.namespace(server, "orders", "log")
         fill(server)
-        archive, copy, restored = (sandbox.path / name for name in ("backup.tar", "copy.sqlite", "restored"))
+        archive, copy, restored = (sandbox.path / name for name in ("centre.backup", "copy.sqlite", "restored"))
         times = {"backup": seconds(lambda: server.ctl("backup", archive))}
         stock = ["sqlite3", str(server.data / "mesh.sqlite"), f".backup {copy}"]
         times["sqlite3_backup"] = seconds(lambda: subprocess.run(stock, check=True))

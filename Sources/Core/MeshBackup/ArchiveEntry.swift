@@ -29,7 +29,7 @@ package struct ArchiveEntry: Hashable, Sendable {
         path.utf8.prefix { $0 != UInt8(ascii: "/") }.elementsEqual(Self.contentDirectory.utf8)
     }
 
-    var size: Int { if case .file(let size) = kind { size } else { 0 } }
+    package var size: Int { if case .file(let size) = kind { size } else { 0 } }
 }
 
 /// Admits only entries that stay inside the directory into which an archive is extracted.

@@ -1,27 +1,43 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshCore
 internal import MeshCrypto
 
-/// The envelope of an encrypted backup. `Documentation/Internals/BackupFormat.md` specifies it.
+/// The envelopes of encrypted backups. `Documentation/Internals/BackupFormat.md` specifies them.
 package enum BackupCipher {
-    package static let magic = Array("holdfast-encrypted-backup-1\n".utf8)
+    /// Starts a backup whose key is encrypted under a passphrase.
+    package static let passphraseMagic: [UInt8] = Array("holdfast-encrypted-backup-1\n".utf8)
+    /// Starts a backup with a `BackupSeal`.
+    package static let sealMagic: [UInt8] = Array("holdfast-encrypted-backup-2\n".utf8)
+    /// What the first bytes of every envelope have in common, in this and later formats.
+    package static let family: [UInt8] = Array("holdfast-encrypted-backup-".utf8)
     /// The length of every message but the last, which is shorter.
     static let messageByteCount = 1 << 16
     /// The size of the stream key once `PassphraseBox` has encrypted it.
-    static let wrappedKeyByteCount = 110
+    package static let wrappedKeyByteCount = 110
 
     /// Encrypts an archive in pieces of any size.
     package struct Encryptor {
+        /// The random key of this backup, with which its writer reads it back.
+        package private(set) var key: [UInt8] = []
         private var stream: SecretStream
-        private var preamble: [UInt8]
+        private var preamble: [UInt8] = []
         private var pending: [UInt8] = []
+        private var checksum: RunningHash?
 
-        /// Generates a key and encrypts it under the passphrase.
         package init(passphrase: [UInt8]) throws {
-            var key: [UInt8] = []
-            defer { Sodium.wipe(&key) }
             stream = SecretStream(generating: &key)
-            preamble = try magic + PassphraseBox.encrypt(key, under: passphrase) + stream.header
+            let wrappedKey: [UInt8] = try PassphraseBox.encrypt(key, under: passphrase)
+            preamble = passphraseMagic + wrappedKey + stream.header
+        }
+
+        /// - Parameter seal: seals the key that it is given.
+        package init(seal: ([UInt8]) throws -> BackupSeal) rethrows {
+            stream = SecretStream(generating: &key)
+            var writer = WireWriter()
+            writer.medium(try seal(key).encoded)
+            preamble = sealMagic + writer.bytes + stream.header
+            checksum = RunningHash()
         }
 
         package mutating func encrypt(_ bytes: [UInt8]) -> [UInt8] {
@@ -31,33 +47,35 @@ package enum BackupCipher {
                 rest = rest.dropFirst(messageByteCount)
             }
             (preamble, pending) = ([], Array(rest))
+            checksum?.update(output[...])
             return output
         }
 
         /// Returns the end of the output.
         package mutating func finish() -> [UInt8] {
-            preamble + stream.encrypt(pending, isFinal: true)
+            let output: [UInt8] = preamble + stream.encrypt(pending, isFinal: true)
+            checksum?.update(output[...])
+            return output + (checksum?.finish().bytes.array ?? [])
         }
     }
 
-    /// Decrypts a backup in pieces of any size. It returns only authenticated bytes.
+    /// Decrypts a stream's header and messages in pieces of any size. It returns only
+    /// authenticated bytes.
     package struct Decryptor {
-        private static let preambleByteCount =
-            magic.count + wrappedKeyByteCount + SecretStream.headerByteCount
         private static let boxByteCount = messageByteCount + SecretStream.overhead
 
-        private let passphrases: [[UInt8]]
+        private let key: [UInt8]
         private var stream: SecretStream?
         private var pending: [UInt8] = []
 
-        /// Expects input that starts with `magic`, and was encrypted under one of the passphrases.
-        package init(passphrases: [[UInt8]]) { self.passphrases = passphrases }
+        package init(key: [UInt8]) { self.key = key }
 
         package mutating func decrypt(_ bytes: [UInt8]) throws(BackupError) -> [UInt8] {
             var (output, rest) = ([UInt8](), (pending + bytes)[...])
-            if stream == nil, rest.count >= Self.preambleByteCount {
-                stream = try open(rest.prefix(Self.preambleByteCount))
-                rest = rest.dropFirst(Self.preambleByteCount)
+            if stream == nil, rest.count >= SecretStream.headerByteCount {
+                let header = Array(rest.prefix(SecretStream.headerByteCount))
+                stream = SecretStream(key: key, header: header)
+                rest = rest.dropFirst(header.count)
             }
             while rest.count >= Self.boxByteCount {
                 guard let box = stream?.decrypt(Array(rest.prefix(Self.boxByteCount))), !box.isFinal
@@ -76,22 +94,6 @@ package enum BackupCipher {
                 throw .corrupt("its last block is truncated or fails authentication")
             }
             return box.message
-        }
-
-        private func open(_ preamble: ArraySlice<UInt8>) throws(BackupError) -> SecretStream {
-            guard preamble.starts(with: magic) else { throw .notABackup }
-            let wrappedKey = Array(preamble.dropFirst(magic.count).prefix(wrappedKeyByteCount))
-            var key: [UInt8]
-            do { key = try PassphraseBox.decrypt(wrappedKey, withOneOf: passphrases).secret } catch
-            {
-                throw .locked("\(error)")
-            }
-            defer { Sodium.wipe(&key) }
-            let header = Array(preamble.suffix(SecretStream.headerByteCount))
-            guard let stream = SecretStream(key: key, header: header) else {
-                throw .corrupt("its key is malformed")
-            }
-            return stream
         }
     }
 }

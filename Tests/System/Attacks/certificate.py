@@ -74,7 +74,7 @@ def read_the_key_of_a_public_certificate(bed):
     expect(presented(stolen.http_port, NAME, authority.root) != second.der, "the revoked server presents it")
     expect(centre.http("GET", "/v1/public-certificate?site=rex")[0] == 403, "a local client uses the route")
 
-    bed.run("backup", bed.scratch / "centre.tar", "--data", centre.data)
+    bed.run("backup", bed.scratch / "centre.tar", "--plain", "--data", centre.data)
     bed.run("bundle", "export", bed.scratch / "rex.bundle", "--site=rex", "--new-server", "--data", centre.data)
     pem = second.key.read_bytes()
     secret = base64.b64decode(b"".join(pem.splitlines()[1:-1]))[36:68]

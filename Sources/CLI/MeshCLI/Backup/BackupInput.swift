@@ -2,51 +2,85 @@
 
 import MeshBackup
 import MeshBasics
+import MeshCrypto
 
 /// A file or stream to restore from. It can be read once.
 struct BackupInput {
     private let file: SystemFile
-    /// The first bytes, which identify the format.
-    private let head: [UInt8]
-    private let passphrases: [[UInt8]]?
+    /// The first bytes, which identify the format, and the encrypted key if there is one.
+    private var head: [UInt8]
+    private var key: [UInt8]?
+    private(set) var seal: BackupSeal?
 
     var name: String { file.name }
 
     /// Whether this is a bare database, as `sqlite3` copies it.
     var isDatabase: Bool { head.starts(with: "SQLite format 3\0".utf8) }
 
-    /// - Parameter passphrases: is called if the input is encrypted.
-    init(_ file: SystemFile, passphrases: () throws -> [[UInt8]]) throws {
-        self.file = file
-        head = try file.read(upTo: BackupCipher.magic.count)
-        if head.isEmpty { throw Failure("\(file.name) is empty") }
-        if let advice = Self.advice(for: head) { throw Failure("\(file.name) \(advice)") }
-        self.passphrases = head == BackupCipher.magic ? try passphrases() : nil
+    private var isEncrypted: Bool { head.starts(with: BackupCipher.family) }
+
+    /// Whether a file starts as a backup of any release does.
+    static func isBackup(at path: String) -> Bool {
+        let start: [UInt8] = (try? SystemFile(path).read(upTo: BackupCipher.family.count)) ?? []
+        return start == BackupCipher.family || start.starts(with: BackupManifest.path.utf8)
     }
 
-    /// - Parameter path: a file, or `-` for standard input.
-    init(path: String, passphraseFile: String?) throws {
-        let file: SystemFile = path == "-" ? .standardInput : try SystemFile(path)
-        try self.init(file) {
-            guard let passphrases = try Passphrase.candidates(in: passphraseFile, toOpen: path)
-            else {
-                throw Failure(
-                    "\(file.name) is encrypted; run this on a terminal or give --passphrase-file")
+    /// - Parameter key: the key of an encrypted input. Without it, call `unlock`.
+    init(_ file: SystemFile, key: [UInt8]? = nil) throws {
+        self.file = file
+        self.key = key
+        head = try file.read(upTo: BackupCipher.sealMagic.count)
+        if head.isEmpty { throw Failure("\(file.name) is empty") }
+        if let advice = Self.advice(for: head) { throw Failure("\(file.name) \(advice)") }
+        guard isEncrypted else { return }
+        do {
+            if head == BackupCipher.passphraseMagic {
+                _ = try take(BackupCipher.wrappedKeyByteCount)
+            } else if head == BackupCipher.sealMagic {
+                let length: [UInt8] = try take(2)
+                seal = try BackupSeal(decoding: take(Int(length[0]) | Int(length[1]) << 8))
+            } else {
+                throw head.count < BackupCipher.sealMagic.count
+                    ? BackupError.truncated : BackupError.newerFormat
             }
-            return passphrases
+        } catch let error as BackupError { throw Failure("\(name) \(error)") }
+    }
+
+    /// Recovers the key of an encrypted input.
+    mutating func unlock(keys: BackupKeys, passphraseFile: String?) throws {
+        guard isEncrypted else { return }
+        if let seal { return key = try keys.open(seal) }
+        guard let passphrases = try Passphrase.candidates(in: passphraseFile, toOpen: name) else {
+            throw Failure("\(name) is encrypted; run this on a terminal or give --passphrase-file")
+        }
+        let wrapped = Array(head.suffix(BackupCipher.wrappedKeyByteCount))
+        do { key = try PassphraseBox.decrypt(wrapped, withOneOf: passphrases).secret } catch {
+            throw BackupError.locked("\(error)")
         }
     }
 
-    /// Reads an archive to its end. What `visit` saw is valid only if this returns.
-    func read(visit: (ArchiveDecoder.Event) throws -> Void = { _ in }) throws -> BackupSummary {
+    /// Reads an archive to its end. What the closures saw is valid only if this returns.
+    ///
+    /// - Parameter archive: gets the decrypted bytes.
+    func read(
+        visit: (ArchiveDecoder.Event) throws -> Void = { _ in },
+        archive: ([UInt8]) throws -> Void = { _ in }
+    ) throws -> BackupSummary {
         var verifier = BackupVerifier(name: name)
-        var decryptor = passphrases.map(BackupCipher.Decryptor.init)
+        var decryptor = isEncrypted ? BackupCipher.Decryptor(key: key ?? []) : nil
+        func consume(_ bytes: [UInt8]) throws {
+            try verifier.consume(bytes).forEach(visit)
+            try archive(bytes)
+        }
         do {
-            try forEachChunk { try verifier.consume(decryptor?.decrypt($0) ?? $0).forEach(visit) }
-            try verifier.consume(decryptor?.finish() ?? []).forEach(visit)
+            try forEachChunk { try consume(decryptor?.decrypt($0) ?? $0) }
+            try consume(decryptor?.finish() ?? [])
         } catch let error as BackupError { throw verifier.failure(error) }
         return try verifier.finish()
     }
+
+    /// Checks that a sealed backup is whole, without decrypting it.
+    func verifyChecksum() throws { try forEachChunk { _ in } }
 
     func copy(to path: String) throws {
         let copy = try SystemFile(creating: path)
@@ -54,12 +88,22 @@ struct BackupInput {
         try copy.synchronize()
     }
 
+    private mutating func take(_ count: Int) throws -> [UInt8] {
+        let bytes: [UInt8] = try file.read(upTo: count)
+        guard bytes.count == count else { throw BackupError.truncated }
+        head += bytes
+        return bytes
+    }
+
+    /// Passes on the input, without the encrypted key and the checksum of an envelope.
     private func forEachChunk(_ body: ([UInt8]) throws -> Void) throws {
-        var chunk = head
+        var checksum: TrailingChecksum? = seal == nil ? nil : TrailingChecksum(after: head)
+        var chunk: [UInt8] = isEncrypted ? try file.read(upTo: SystemFile.pieceBytes) : head
         while !chunk.isEmpty {
-            try body(chunk)
+            try body(checksum?.strip(chunk) ?? chunk)
             chunk = try file.read(upTo: SystemFile.pieceBytes)
         }
+        try checksum?.finish()
     }
 
     /// Returns an explanation if the input is an SQL dump or a compressed file.

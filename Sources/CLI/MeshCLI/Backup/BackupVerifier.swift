@@ -5,15 +5,19 @@ import MeshBackup
 import MeshClient
 import MeshIdentity
 import MeshStore
+import MeshTrust
 
 struct BackupSummary: CustomStringConvertible {
     let manifest: BackupManifest
     let byteCount: Int
 
     var description: String {
-        "\(manifest.server) of mesh '\(manifest.mesh)' as of \(Console.date(manifest.createdMs)) UTC, "
-            + Console.size(byteCount) + (manifest.content ? " with content" : "")
+        "\(manifest.label), \(Console.size(byteCount))" + (manifest.content ? " with content" : "")
     }
+}
+
+extension BackupManifest {
+    var label: String { "\(server) of mesh '\(mesh)' as of \(Console.date(createdMs)) UTC" }
 }
 
 /// Verifies a backup archive while it is streamed, and reads its manifest (the first entry).
@@ -23,6 +27,10 @@ struct BackupVerifier {
     private var entryCount = 0
     private var byteCount = 0
     private var manifest: [UInt8] = []
+    /// What has arrived of the root document, while that is the current entry.
+    private var partialRoot: [UInt8]?
+    /// The root document, once all of it has passed.
+    private(set) var root: [UInt8]?
     /// The required files not seen yet, for both SQLite and PostgreSQL (`hasTables`) backups.
     private var unseen: Set<String> = requiredFiles(hasTables: true).union(
         requiredFiles(hasTables: false))
@@ -42,12 +50,15 @@ struct BackupVerifier {
             case .entry(let entry):
                 entryCount += 1
                 unseen.remove(entry.path)
+                root = root ?? partialRoot
+                let isRoot: Bool = entry.path == "root" && entry.size <= RootDocument.chainBytesMax
+                partialRoot = isRoot ? [] : nil
             case .content(let bytes) where entryCount == 1:
                 manifest += bytes
                 guard manifest.count <= BackupManifest.byteCountMax else {
                     throw failure(.corrupt("its manifest is too large"))
                 }
-            case .content: break
+            case .content(let bytes): partialRoot? += bytes
             }
             if entryCount > 1 { rest.append(event) }
         }
@@ -55,8 +66,16 @@ struct BackupVerifier {
     }
 
     func finish() throws -> BackupSummary {
-        struct Version: Decodable { let format: Int }
         do { try decoder.finish() } catch { throw failure(error) }
+        let manifest: BackupManifest = try decodedManifest()
+        if let path = Self.requiredFiles(hasTables: manifest.hasTables).intersection(unseen).min() {
+            throw failure(.corrupt("it lacks the file \(path)"))
+        }
+        return BackupSummary(manifest: manifest, byteCount: byteCount)
+    }
+
+    func decodedManifest() throws -> BackupManifest {
+        struct Version: Decodable { let format: Int }
         let json = Data(manifest)
         if let version = try? MeshJSON.decode(Version.self, from: json),
             version.format > BackupManifest.currentFormat
@@ -66,10 +85,7 @@ struct BackupVerifier {
         guard let manifest = try? MeshJSON.decode(BackupManifest.self, from: json) else {
             throw failure(.corrupt("its manifest is malformed"))
         }
-        if let path = Self.requiredFiles(hasTables: manifest.hasTables).intersection(unseen).min() {
-            throw failure(.corrupt("it lacks the file \(path)"))
-        }
-        return BackupSummary(manifest: manifest, byteCount: byteCount)
+        return manifest
     }
 
     private static func requiredFiles(hasTables: Bool) -> Set<String> {

@@ -2,7 +2,6 @@
 
 import FoundationEssentials
 import Glibc
-import MeshBackup
 import MeshBasics
 import MeshIdentity
 import MeshSetup
@@ -88,8 +87,7 @@ final class DraftFile {
     private static func protectServerFile(at path: String) throws {
         guard ServerClaim.exists(on: DataDirectory.folder(of: path)), access(path, F_OK) == 0
         else { return }
-        let start = try SystemFile(path).read(upTo: BackupCipher.magic.count)
-        guard start == BackupCipher.magic || start.starts(with: BackupManifest.path.utf8) else {
+        guard BackupInput.isBackup(at: path) else {
             throw Failure("\(path) belongs to a running server; choose another name")
         }
     }

@@ -55,7 +55,7 @@ struct StagingArea {
     /// - Parameter isComplete: whether to include content and make everything durable.
     func extract(_ input: BackupInput, isComplete: Bool) throws -> BackupSummary {
         var (file, directories) = (SystemFile?.none, [String]())
-        let summary = try input.read { event in
+        let summary = try input.read(visit: { event in
             switch event {
             case .content(let bytes): try file?.write(Array(bytes))
             case .entry(let entry):
@@ -63,7 +63,7 @@ struct StagingArea {
                 file = isComplete || !entry.isContent ? try create(entry) : nil
                 if entry.kind == .directory { directories.append(entry.path) }
             }
-        }
+        })
         if isComplete {
             try file?.synchronize()
             for directory in directories {

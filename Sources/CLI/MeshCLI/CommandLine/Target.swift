@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import Glibc
+import MeshIdentity
 import MeshSetup
 
 /// The server that a command addresses.
@@ -17,6 +18,16 @@ enum Target {
     /// The data directory of a command that works on a server's files.
     static func dataPath(_ flag: String?) -> String {
         flag ?? ProcessInfo.processInfo.environment["MESH_DATA"] ?? installedData
+    }
+
+    /// The server's data directory, if it is on this host.
+    var localDirectory: String? {
+        switch self {
+        case .url, .context: nil
+        case .socket(let path): DataDirectory.folder(of: path)
+        case .installed: Self.installedData
+        case .development(let mesh): mesh.runningNode ?? mesh.path
+        }
     }
 
     /// Chooses the server that a flag names, then `$MESH_URL`, then `$MESH_DATA`, then the default.

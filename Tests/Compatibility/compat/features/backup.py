@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A plain and an encrypted backup of a running centre, and a shop that has what the centre wrote afterwards."""
+"""Backups of a running centre, without and with a passphrase, and a shop that has what the centre wrote afterwards."""
 
 from ..fixture import converge, populate, responses, write
 from .recording import Recording, stop

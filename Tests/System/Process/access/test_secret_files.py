@@ -99,7 +99,7 @@ def test_keys_that_are_encrypted_under_the_bytes_of_a_line_open(sandbox, mesh, l
 
 
 def test_a_backup_that_is_encrypted_under_a_byte_order_mark_opens(server):
-    server.ctl("backup", "plain")
+    server.ctl("backup", "plain", "--plain")
     archive, line = (server.sandbox.path / "plain").read_bytes(), "\ufeff" + PASSPHRASE
     encrypted = subprocess.check_output([sys.executable, ENVELOPE, "encrypt", line], input=archive)
     save(server.sandbox.path / "old", encrypted)

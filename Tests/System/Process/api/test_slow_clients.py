@@ -169,7 +169,8 @@ def upload_with_curl(shop):
 
 
 def backup_to_a_paused_pipe(shop):
-    command = [shop.sandbox.programs / "meshctl", "backup", "-", f"--data={shop.server.data}", "--timeout=20"]
+    command = [shop.sandbox.programs / "meshctl", "backup", "-", "--plain", f"--data={shop.server.data}"]
+    command.append("--timeout=20")
     with subprocess.Popen(command, env=shop.sandbox.env, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         time.sleep(SLOW_SECONDS)  # The pause outlasts the timeouts of meshctl and the server.
         archive, errors = process.communicate(timeout=120)

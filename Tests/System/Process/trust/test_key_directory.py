@@ -73,7 +73,8 @@ class TestEveryCommandNoticesANewerRootDocument:
         "upgrade publish": "missing.deb",
     }
     # The 'site' commands sign only with the TLS authority, which the mesh does not know.
-    UNCHECKED = {"keys refresh", "site certificate", "site renew-certificates", "context add"}
+    # 'restore' signs nothing, and an old backup needs old keys.
+    UNCHECKED = {"keys refresh", "restore", "site certificate", "site renew-certificates", "context add"}
 
     @pytest.fixture(scope="class")
     def centre(self, shared_mesh):
