@@ -38,8 +38,11 @@ package struct TokenChange: Codable, Equatable, Sendable {
     package var allow: [String]?
     /// 0 removes the expiry.
     package var expiresMs: UInt64?
+    /// Ends the token until it gets a new expiry.
+    package var suspend: Bool?
 
-    package init(allow: [String]? = nil, expiresMs: UInt64? = nil) {
+    package init(allow: [String]? = nil, expiresMs: UInt64? = nil, suspend: Bool? = nil) {
+        self.suspend = suspend
         self.allow = allow
         self.expiresMs = expiresMs
     }

@@ -14,6 +14,8 @@ package struct TokenAmendment: Hashable, Sendable {
     }
 
     package static let prefix: String = "amended/"
+    /// The expiry of a suspended token. It has passed on every clock, and for every release.
+    package static let suspension: UInt64 = 1
 
     /// The hash of the token's secret.
     package let hash: Digest
@@ -72,6 +74,8 @@ extension TokenAmendment: Comparable {
 }
 
 extension AppToken {
+    package var isSuspended: Bool { expires == TokenAmendment.suspension }
+
     /// The result does not depend on the order of the amendments.
     package func amended(by amendments: [TokenAmendment]) -> AppToken {
         var expires: UInt64 = expires

@@ -230,7 +230,8 @@ struct SiteTokens {
         try await write([(key, token.encoded)], of: site, using: writer)
     }
 
-    /// Changes the current tokens of a name. A token that loses a grant also loses its sessions.
+    /// Changes the current tokens of a name. One that is suspended or loses a grant also loses its
+    /// sessions.
     ///
     /// - Returns: whether there was any.
     func amend(
@@ -251,7 +252,8 @@ struct SiteTokens {
                 .map { TokenAmendment(of: token.hash, revision: max(now, last + 1), $0) }
                 .filter { token.amended(by: [$0]) != token }
             entries += amendments.map { ($0.key, $0.encoded) }
-            if !token.amended(by: amendments).keepsGrants(of: token) {
+            let amended: AppToken = token.amended(by: amendments)
+            if amended.isSuspended || !amended.keepsGrants(of: token) {
                 entries += records.sessions(of: [token], at: now).map {
                     (records.revocationKey(of: $0), [])
                 }

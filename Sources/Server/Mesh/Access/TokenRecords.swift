@@ -46,6 +46,9 @@ struct TokenRecords: Sendable {
         }
         let authors: Set<NodeID> = try Set(records.map(\.author)).filter(mayAmend)
         amend(by: records.filter { authors.contains($0.author) })
+        // A session ends with its parent, even if the server that ended that never saw the session.
+        let parents: Set<String> = Set(tokens.filter { !$0.token.isSuspended }.map { $0.token.key })
+        tokens.removeAll { SessionMark(of: $0.token)?.parentKey.map(parents.contains) == false }
     }
 
     /// When a token got its present expiry, in milliseconds since 1970.
@@ -53,14 +56,17 @@ struct TokenRecords: Sendable {
         written[amendments[token.hash]?.filter(\.changesExpiry).max()?.key ?? token.key]
     }
 
-    /// The tokens that a name stands for: the valid ones, or else the last one to expire. An
-    /// expired token whose name was reused thus stays expired.
+    /// The tokens that a name stands for: the valid ones, or else the last one to expire or be
+    /// suspended. A token whose name was reused thus stays invalid.
     func current(named name: String, at now: UInt64) -> [AppToken] {
         let named: [AppToken] = tokens.map(\.token).filter {
             $0.name == name && SessionMark(of: $0) == nil
         }
         let valid: [AppToken] = named.filter { $0.isValid(at: now) }
-        return valid.isEmpty ? Array(named.sorted { $0.expires < $1.expires }.suffix(1)) : valid
+        func end(of token: AppToken) -> UInt64 {
+            token.isSuspended ? issued(token) ?? 0 : token.expires
+        }
+        return valid.isEmpty ? Array(named.sorted { end(of: $0) < end(of: $1) }.suffix(1)) : valid
     }
 
     /// The valid sessions that some tokens have paired.
@@ -113,11 +119,7 @@ struct TokenRecords: Sendable {
             if isRevoked, token.isForApp, token.canWrite { revoked[token.hash] = token.name }
             return isRevoked
         }
-        // A session ends with its parent, even if the revoking server never saw the session.
-        let unrevokedKeys: Set<String> = Set(unrevoked.all.map { $0.token.key })
-        tokens = unrevoked.all.filter { entry in
-            SessionMark(of: entry.token)?.parentKey.map(unrevokedKeys.contains) ?? true
-        }
+        tokens = unrevoked.all
     }
 
     private mutating func entries(

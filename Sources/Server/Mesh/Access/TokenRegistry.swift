@@ -117,7 +117,12 @@ package struct TokenRegistry: Sendable {
     package func amend(named name: String, _ change: TokenChange, of site: String?) async throws {
         var changes: [TokenAmendment.Change] = []
         if let allow = change.allow { changes.append(.grants(try Self.grants(allow))) }
-        if let expiry = change.expiresMs {
+        if change.suspend == true {
+            guard change.expiresMs == nil else {
+                throw MeshError(.badToken, "give either suspend or expires_ms")
+            }
+            changes.append(.expiry(TokenAmendment.suspension))
+        } else if let expiry = change.expiresMs {
             // Otherwise an administrator's slow clock could end the tokens of the whole fleet.
             guard expiry == 0 || expiry > store.nowMs else {
                 throw MeshError(.badToken, "the new expiry is in the past; check your clock")

@@ -18,6 +18,7 @@ enum AppSchemas {
         [
             "allow": .texts("The permissions that replace the present ones."),
             "expires_ms": .count("The new expiry in milliseconds since 1970, or 0 for never."),
+            "suspend": .flag("Whether to end the token until it gets a new expiry."),
         ], required: [])
 
     static let servers: Schema = {

@@ -28,7 +28,7 @@ struct TokenResource: Sendable {
 
     func patch(_ call: Call) async throws {
         let change: TokenChange = try call.request.json(
-            TokenChange.self, members: ["allow", "expires_ms"])
+            TokenChange.self, members: ["allow", "expires_ms", "suspend"])
         try await tokens.amend(named: call.name, change, of: call.site)
     }
 
