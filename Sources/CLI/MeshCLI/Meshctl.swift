@@ -83,7 +83,7 @@ struct Meshctl: AsyncParsableCommand {
         ])
 
     /// ArgumentParser takes a flag of the root from anywhere before `--`.
-    @Flag(help: "With any command: accept its risks without being asked.") var yes: Bool = false
+    @Flag(help: "Accept any command's risks without being asked.") var yes: Bool = false
 
     func validate() { if yes { Consent.assume() } }
 

@@ -13,8 +13,8 @@ import Testing
 
         """
 
-    private static func doubts(_ entry: String) throws -> [FleetFileError] {
-        try FleetReview(file: FleetFile(text: base + entry)).doubts()
+    private static func warnings(_ entry: String) throws -> [FleetFileError] {
+        try FleetReview(file: FleetFile(text: base + entry)).warnings()
     }
 
     @Test(arguments: [
@@ -33,20 +33,21 @@ import Testing
         ("seeds: ['10.2.0.011:7374']", "read as 10.2.0.9"),
         ("settings: {mesh.seeds: ['127.1:7374']}", "read as 127.0.0.1"),
     ])
-    func `doubts what cannot take effect`(entry: String, reason: String) throws {
-        let doubts: [FleetFileError] = try Self.doubts(entry)
-        #expect(doubts.map(\.line) == [5])
-        #expect(doubts.first?.reason.contains(reason) == true)
+    func `warns of what cannot take effect`(entry: String, reason: String) throws {
+        let warnings: [FleetFileError] = try Self.warnings(entry)
+        #expect(warnings.map(\.line) == [5])
+        #expect(warnings.first?.reason.contains(reason) == true)
     }
 
     @Test(arguments: [
         "statements: {s: SELEKT key FORM orders}", "seeds: ['root@centre.example:7374']",
         "seeds: ['${CENTRE}:7374']", "seeds: ['10.2.0.256:7374']", "domains: [10.2.0.011]",
         "settings: {mesh.seeds: ['root@hq:7374']}",
+        "tokens: {t: {sites: [york], allow: ['_contents:r']}}",
     ])
     func `refuses what can never work`(entry: String) throws {
         let error: FleetFileError = try #require(throws: FleetFileError.self) {
-            try Self.doubts(entry)
+            try Self.warnings(entry)
         }
         #expect(error.line == 5)
     }
@@ -58,7 +59,7 @@ import Testing
         "tokens: {t: {sites: ['*'], allow: [menu, '*:w', _sql]}}",
     ])
     func `accepts what works`(entry: String) throws {
-        #expect(try Self.doubts(entry).isEmpty)
+        #expect(try Self.warnings(entry).isEmpty)
     }
 
     @Test(arguments: [
@@ -70,15 +71,15 @@ import Testing
         #expect(try AuthorityPlan(for: file).assumed == [domain])
     }
 
-    @Test func `only doubts a malformed statement that is already saved`() throws {
+    @Test func `only warns of a malformed statement that is already saved`() throws {
         let file = try FleetFile(text: Self.base + "statements: {s: SELEKT 1}")
         let review = FleetReview(file: file, statements: ["s": "SELEKT 1"])
-        #expect(try review.doubts().map(\.line) == [5])
+        #expect(try review.warnings().map(\.line) == [5])
     }
 
-    @Test func `only doubts a host name that ends in a number`() throws {
+    @Test func `only warns of a host name that ends in a number`() throws {
         let file = try FleetFile(text: "sites: {york: {servers: [a], hosts: [store.101]}}")
-        #expect(try FleetReview(file: file).doubts().count == 1)
+        #expect(try FleetReview(file: file).warnings().count == 1)
         #expect(try AuthorityPlan(for: file).assumed.isEmpty)
         #expect(throws: FleetFileError.self) {
             try FleetFile(text: "sites: {york: {servers: [a], hosts: [10.2.0.011]}}")
@@ -94,10 +95,10 @@ import Testing
             ", settings: {site.address: 10.1.3.50}", 0
         ),
     ])
-    func `doubts one address for several sites`(top: String, second: String, count: Int) throws {
+    func `warns of one address for several sites`(top: String, second: String, count: Int) throws {
         let sites: String = "sites: {a: {servers: [a], groups: [g]}, b: {servers: [a]\(second)}}"
         let file = try FleetFile(text: "\(top)\n\(sites)")
-        #expect(try FleetReview(file: file).doubts().count == count)
+        #expect(try FleetReview(file: file).warnings().count == count)
     }
 
     @Test func `counts the bytes of aliases`() throws {

@@ -56,8 +56,8 @@ struct SessionCommand: AsyncParsableCommand {
                 Console.report("if the phone cannot open it, try \(remedy)")
             }
             if !session.persistent {
-                Console.report(
-                    "! a reload will sign the phone out, because published pages share the console's address; set content.listen to auto to keep it signed in"
+                Console.warn(
+                    "a reload will sign the phone out, because published pages share the console's address; set content.listen to auto to keep it signed in"
                 )
             }
         }

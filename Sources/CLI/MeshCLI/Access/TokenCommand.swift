@@ -55,14 +55,13 @@ struct TokenCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client: NodeClient = try connection.client()
+            try TokenTerms.check(allow)
             let token = TokenView(
                 name: name ?? String(out.split(separator: "/").last ?? "token"), allow: allow,
                 expiresMs: days.map { TokenTerms.expiry(days: $0, from: SigningClock.now) })
             // This request comes first, so that an unreachable server leaves no file behind.
             let grant = FleetFile.TokenGrant(sites: [], allow: allow)
-            if try await FleetReview.report(at: client, { $0.doubts(about: grant) }) {
-                try Consent.prompt.require(token.name, to: "create this token")
-            }
+            try await FleetReview.report(at: client) { try $0.warnings(about: grant) }
             let file = SecretFile(out)
             DirectoryLocks.acquire(file.folder)
             if try file.staged() != nil {
@@ -84,8 +83,8 @@ struct TokenCommand: AsyncParsableCommand {
         static let configuration: CommandConfiguration = CommandConfiguration(
             commandName: "extend", abstract: "Postpone a token's expiry, and keep its secret.",
             discussion: """
-                An expired token works again, but a revoked one cannot be extended. A token that \
-                already lasts longer is left as it is.
+                An expired token works again, but not one that was revoked or has left the fleet \
+                file. A token that already lasts longer is left as it is.
 
                 Example:
                   meshctl token extend pos.token --site '*' --days 365
@@ -100,7 +99,7 @@ struct TokenCommand: AsyncParsableCommand {
         func run() async throws {
             let client: NodeClient = try connection.client()
             let tokens: [TokenView] = try await sites.tokens(at: client).currentByName.sortedByKey
-                .map(\.value).filter { $0.name == name }
+                .map(\.value).filter { $0.name == name && !$0.isSuspended }
             guard !tokens.isEmpty else {
                 throw Failure(
                     "no token is named '\(name)' (run: meshctl token list --site '*')", code: 4)
@@ -137,7 +136,9 @@ struct TokenCommand: AsyncParsableCommand {
             try output.list(tokens, json: TokensView(tokens: tokens), name: name) {
                 let rows = tokens.map { token in
                     [
-                        name(token), token.expiresMs.map { Console.date($0) } ?? "never",
+                        name(token),
+                        token.isSuspended
+                            ? "suspended" : token.expiresMs.map(Console.date) ?? "never",
                         token.madeAt ?? "-", token.allow.joined(separator: " "),
                     ]
                 }

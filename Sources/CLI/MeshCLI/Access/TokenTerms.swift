@@ -2,6 +2,7 @@
 
 import MeshAPI
 import MeshReplication
+import MeshRules
 
 /// The grants and the lifetime that a token is meant to have. Times are milliseconds since 1970.
 struct TokenTerms: Hashable {
@@ -24,6 +25,18 @@ struct TokenTerms: Hashable {
             return min(max(Int(halfDays + 1) / 2, Self.days.lowerBound), Self.days.upperBound)
         }
         self.init(allow: token.allow, days: days)
+    }
+
+    /// Refuses a grant for a reserved name that means nothing, and can never be a namespace.
+    static func check(_ allow: [String]) throws {
+        let rights: [String] = ["_delegate", "_leases", "_operator", NamespacePolicy.sqlGrant]
+        for name in allow.compactMap({ AppGrant($0)?.namespace })
+        where name.hasPrefix("_") && !rights.contains(name) {
+            guard SystemNamespaces.policy(of: name) == nil else { continue }
+            throw Failure(
+                "there is no permission '\(name)'; use a namespace, _content, _mesh, _statements, \(rights.joined(separator: ", "))"
+            )
+        }
     }
 
     static func expiry(days: Int, from now: UInt64) -> UInt64 { now + UInt64(days) * day }
@@ -57,12 +70,15 @@ extension TokenView {
     var fullName: String { "\(siteName)/\(name)" }
     /// The expiry, which is the largest value for a token that has none.
     var end: UInt64 { expiresMs ?? .max }
+    var isSuspended: Bool { expiresMs == TokenAmendment.suspension }
+    /// When it stops working, or has stopped.
+    fileprivate var lastUse: UInt64 { isSuspended ? issuedMs ?? 0 : end }
 }
 
 extension [TokenView] {
     /// The token that lasts longest of each `SITE/NAME`, without the sessions of paired devices.
     var currentByName: [String: TokenView] {
         let tokens: [TokenView] = filter { $0.allow.last?.hasPrefix("_session:") != true }
-        return Dictionary(tokens.map { ($0.fullName, $0) }) { $0.end >= $1.end ? $0 : $1 }
+        return Dictionary(tokens.map { ($0.fullName, $0) }) { $0.lastUse >= $1.lastUse ? $0 : $1 }
     }
 }

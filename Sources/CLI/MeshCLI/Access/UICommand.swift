@@ -87,7 +87,7 @@ struct UICommand: AsyncParsableCommand {
             name: "ui-\(user.lowercased())-\(String(UInt32.random(in: 0...0xff_ffff), radix: 16))",
             allow: ["_operator:\(right)", "*:\(right)", "_sql"], expiresMs: UInt64(expiry * 1000))
         do { return try await client.makeToken(wanted) } catch let problem as Problem {
-            Console.report("! the link does not sign in, for lack of a token: \(problem.detail)")
+            Console.warn("the link does not sign in, for lack of a token: \(problem.detail)")
             return nil
         }
     }

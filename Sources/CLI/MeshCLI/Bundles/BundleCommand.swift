@@ -93,7 +93,7 @@ struct BundleCommand: AsyncParsableCommand {
             Console.line(
                 "stored \(records), \(system) and \(Console.count(view.releases, "release")) from \(writer)"
             )
-            for problem in view.problems { Console.report("! \(problem)") }
+            for problem in view.problems { Console.warn(problem) }
             if !view.problems.isEmpty { throw ExitCode(2) }
         }
 

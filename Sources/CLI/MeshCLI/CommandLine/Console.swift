@@ -53,6 +53,9 @@ enum Console {
         StandardStream.errors.write(message.utf8)
     }
 
+    /// Prints what may be a mistake, but loses nothing. What does is a risk, and needs `Consent`.
+    static func warn(_ text: String) { report("warning: \(text)") }
+
     /// Prints a notice about the chosen server or keys once, however often they are looked up.
     static func notice(_ text: String) {
         if notices.withLock({ $0.insert(text).inserted }) { report(text) }

@@ -35,7 +35,8 @@ enum DirectoryLocks {
                 return
             }
             // A file system without locks must not prevent a revocation.
-            Console.notice("! \(Failure.system("lock", path).message); run one command at a time")
+            Console.notice(
+                "warning: \(Failure.system("lock", path).message); run one command at a time")
             if descriptor >= 0 { close(descriptor) }
         }
     }

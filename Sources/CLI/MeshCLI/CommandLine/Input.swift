@@ -7,7 +7,7 @@ import MeshCore
 enum Input {
     static func bytes(_ value: String?) throws -> [UInt8] {
         guard let value, value != "-" else {
-            return try SystemFile.standardInput.read()
+            return try SystemFile.standardInput.readWhole()
         }
         return Array(value.utf8)
     }
@@ -20,8 +20,8 @@ enum Input {
                 try StrictJSON.check(bytes)
                 return "application/json"
             } catch {
-                Console.report(
-                    "warning: the value is not valid JSON (\(error.reason), at byte \(error.offset)), so it is sent as plain bytes; correct it, or give --type"
+                Console.warn(
+                    "the value is not valid JSON (\(error.reason), at byte \(error.offset)), so it is sent as plain bytes; correct it, or give --type"
                 )
             }
         }

@@ -68,6 +68,6 @@ struct SecretFile {
         while FileManager.default.fileExists(atPath: "\(path).old-\(number)") { number += 1 }
         let backup: String = "\(path).old-\(number)"
         guard rename(path, backup) == 0 else { throw Failure.system("rename", path) }
-        Console.report("! \(path) already existed, and is kept as \(backup)")
+        Console.warn("\(path) already existed, and is kept as \(backup)")
     }
 }

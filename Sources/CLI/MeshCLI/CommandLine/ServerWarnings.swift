@@ -8,7 +8,7 @@ enum ServerWarnings {
 
     static func printOnce(_ warning: String) {
         last.withLock { last in
-            if last != warning { Console.report("warning: \(warning)") }
+            if last != warning { Console.warn(warning) }
             last = warning
         }
     }

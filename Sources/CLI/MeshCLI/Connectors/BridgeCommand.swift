@@ -40,7 +40,7 @@ struct BridgeCommand: AsyncParsableCommand {
             try await client().forEachPage(of: namespace, prefix: prefix, site: site) {
                 for record in $0 {
                     guard let value = try? MeshJSON.decode(type, from: record.body) else {
-                        Console.report("! \(record.key) is not a record of meshbridge")
+                        Console.warn("\(record.key) is not a record of meshbridge")
                         continue
                     }
                     values.append((value, record.writtenMs))
@@ -242,6 +242,9 @@ struct BridgeCommand: AsyncParsableCommand {
             let known = try await location.deadLetters(keys).map(\.id)
             if let unknown = Set(ids).subtracting(known).first {
                 throw Failure("there is no dead letter '\(unknown)'", code: 4)
+            }
+            if action == .discard, all, !known.isEmpty {
+                try Consent.require(["\(Console.count(known.count, "dead letter")) will be lost"])
             }
             // The connector starts with the first batch, so the batches must be in arrival order.
             let writes = (all ? known : known.filter(Set(ids).contains)).map {

@@ -140,7 +140,8 @@ struct Rollback: KeyedCommand {
         let schedule = ChannelSchedule(channel, in: try await client.acceptingPartial.content())
         if needsKeys { return try await signRollback(client, schedule) }
         let newest: String? = schedule.releases.last?.release
-        let plan = try scheduled.plan(for: schedule.pending.filter { $0.release == newest })
+        let plan = scheduled.plan(for: schedule.pending.filter { $0.release == newest })
+        try Consent.require(plan.risks)
         Console.line("\(channel) \(try await client.rollBack(channel).release)")
         for note in plan.notes { Console.report(note) }
     }
@@ -154,14 +155,16 @@ struct Rollback: KeyedCommand {
         let audience = latest.release.audience
         let old = try await Publication.release(
             try targetRelease(schedule), of: channel, client, root: root)
-        let plan = try scheduled.plan(for: schedule.displaced(byTime: "", for: audience))
+        let plan = scheduled.plan(for: schedule.displaced(byTime: "", for: audience))
+        var risks: [String] = plan.risks
         if release == nil {
             // The server chose this release, so the operator confirms it before it is signed.
             Console.line(
                 "\(channel) \(old.number) of \(Console.date(old.created)): \(old.files) files, \(Console.size(old.totalBytes)) \(old.message)"
             )
-            try consent.require("\(old.number)", to: "serve it again")
+            risks.append("release \(old.number) will replace what '\(channel)' serves now")
         }
+        try consent.require(risks, naming: "\(old.number)")
         let delegation = try folder.delegation(channel) ?? latest.delegation
         let number = try folder.nextRelease(of: channel, delegation, after: latest.release.number)
         let rollback = Release(
@@ -274,7 +277,7 @@ struct Rotate: KeyedCommand {
         discussion: """
             Needs the mesh's root keys and a central server. A new version of the root document \
             retires the old keys at once, and each server restarts briefly to apply it. Existing \
-            releases and their rollouts are not affected. At a terminal you must confirm.
+            releases and their rollouts are not affected. It needs consent.
 
             Example:
               meshctl content rotate signage --keys keys
@@ -299,8 +302,9 @@ struct Rotate: KeyedCommand {
         let known: UInt32 = rotation.epochs[channel] ?? 0
         if known > 0, rotation.gaps.isEmpty {
             _ = try folder.rootKeys(of: folder.root(), for: "creating publish keys")
-            Console.report("warning: retiring the old keys restarts every server briefly")
-            if Console.isInteractive { try Consent.prompt.require(channel, to: "rotate its keys") }
+            try Consent.require([
+                "the old publish keys stop working, and retiring them restarts every server briefly"
+            ])
         }
         let delegation = try folder.makeDelegation(
             channel, epoch: known + 1, publishers: publishers, threshold: threshold ?? publishers)
@@ -309,10 +313,10 @@ struct Rotate: KeyedCommand {
         if known > 0, rotation.gaps.isEmpty {
             do {
                 if let obstacle = try await rotation.retireKeys(in: folder, at: connection) {
-                    Console.report("! \(warning): \(obstacle)")
+                    Console.warn("\(warning): \(obstacle)")
                 }
             } catch {
-                Console.report("! the old keys may still work; run the command again to finish")
+                Console.warn("the old keys may still work; run the command again to finish")
                 throw error
             }
         }

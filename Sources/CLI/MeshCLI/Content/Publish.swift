@@ -24,10 +24,10 @@ struct Publish: KeyedCommand {
             been healthy for the --hold time, and a failed probe halts the rollout. Sites that are \
             in no stage come last. A percentage is rounded up to whole sites outside the centre, \
             and the stages are listed on standard error. A stage without servers only waits for the \
-            --hold time, so at a terminal you must confirm an unknown site or group.
+            --hold time, so an unknown site or group gets a warning.
 
-            A new release cancels those that are scheduled for the same or a later time. At a \
-            terminal you must choose --keep-scheduled or --cancel-scheduled; a script gets a warning.
+            A new release cancels those that are scheduled for the same or a later time, unless \
+            you give --keep-scheduled. That needs consent, and so does a release without content.
 
             Examples:
               meshctl content publish signage ./signage --message "autumn menu"
@@ -48,7 +48,7 @@ struct Publish: KeyedCommand {
     @Option(duration: .seconds, help: "How long a stage must be healthy before the next opens.")
     var hold: UInt32 = 600
     @OptionGroup var files: FolderOptions
-    @Flag(help: "Publish a release without content, without a prompt or a warning.")
+    @Flag(help: "Consent to a release without content.")
     var allowEmpty = false
     @Flag(help: "Show what would be published without publishing it.") var dryRun = false
     @Option(help: "For a new channel: the number of publish keys. All must sign each release.")
@@ -84,7 +84,6 @@ struct Publish: KeyedCommand {
         let source = try ContentFolder(folder, channel: channel, options: files)
         try await source.snapshot.waitUntilQuiet()
         try source.snapshot.check(cache: source.cache)
-        try confirmIfEmpty(source.manifest)
         try await warn(about: source, after: latest, client)
         let bytes = source.manifest.encoded
         let manifest = Manifest.id(ofManifest: bytes)
@@ -107,10 +106,11 @@ struct Publish: KeyedCommand {
                 return try await keep(current, source: source, at: client)
             }
         }
-        let plan = try scheduled.plan(for: displaced) {
+        let plan = scheduled.plan(for: displaced) {
             $0.time == activateAt || ($0.audience == "\(audience)" && $0.manifest == "\(manifest)")
         }
-        try rollout.confirm(isDryRun: dryRun)
+        rollout.show()
+        try Consent.require(risks(of: source.manifest) + plan.risks, isDryRun: dryRun)
         let delegation = try delegation(keyDirectory, latest)
         let number = try keyDirectory.nextRelease(
             of: channel, delegation, after: latest?.release.number, persists: !dryRun)
@@ -161,15 +161,10 @@ struct Publish: KeyedCommand {
         Console.report("unchanged: \(name) already has these files\(advice)")
     }
 
-    /// Prompts before publishing an empty release. Scripts get only a warning, for compatibility.
-    private func confirmIfEmpty(_ manifest: Manifest) throws {
-        guard manifest.byteCount == 0, !allowEmpty else { return }
+    private func risks(of manifest: Manifest) -> [String] {
+        guard manifest.byteCount == 0, !allowEmpty else { return [] }
         let state = manifest.files.isEmpty ? "has no files" : "has only empty files"
-        Console.report(
-            "warning: \(folder) \(state), so '\(channel)' will serve no content; pass --allow-empty if that is intended"
-        )
-        guard !dryRun, Console.isInteractive else { return }
-        try Consent.prompt.require(channel, to: "publish an empty release")
+        return ["\(folder) \(state), so '\(channel)' will serve no content"]
     }
 
     /// Warns of excluded files, and of a fallback page that only the previous release has.

@@ -8,7 +8,6 @@ import MeshCore
 /// Resolves the audience and the stages of a new release against the fleet, and shows the result.
 struct StageResolution {
     private let requested: [Stage]
-    private let channel: String
     /// Nil if there is nothing to resolve, or the fleet is unknown.
     private let plan: StagePlan?
     /// The site or group of `--to`, if it has no server.
@@ -19,7 +18,6 @@ struct StageResolution {
 
     init(_ requested: [Stage], channel: String, audience: Audience, at client: NodeClient) async {
         self.requested = requested
-        self.channel = channel
         var fleet: [RolloutMember]?
         let hasStages: Bool = requested.count > 1
         do {
@@ -65,32 +63,28 @@ struct StageResolution {
     }
 
     /// The likely mistakes in the stages and the audience.
-    private var doubts: [String] {
-        var doubts: [String] = (plan?.vacant ?? []).map {
+    private var warnings: [String] {
+        var warnings: [String] = (plan?.vacant ?? []).map {
             "\($0) has no server in the audience, so the rollout will go on without a test there"
         }
         let tail: ArraySlice<Stage> = requested.drop { $0 != .all && $0 != .percent(100) }
         if let whole = tail.first, let late = tail.dropFirst().first(where: { $0 != .all }) {
-            doubts.append(
+            warnings.append(
                 "\(late) comes after \(whole), so the other sites do not wait for it; put the smallest stage first"
             )
         }
         if let vacantAudience {
-            doubts.append("--to \(vacantAudience) has no server, so none gets this now")
+            warnings.append("--to \(vacantAudience) has no server, so none gets this now")
         }
-        return doubts
+        return warnings
     }
 
-    /// Prints the stages. If they or the audience look mistaken, an operator at a terminal must
-    /// confirm. A script gets only a warning, for compatibility.
-    func confirm(isDryRun: Bool) throws {
+    /// Prints the stages, and warns if they or the audience look mistaken.
+    func show() {
         for (index, stage) in (plan?.stages ?? []).enumerated() {
             let origin: String = stage == requested[index] ? "" : " (for \(requested[index]))"
             Console.report("stage \(index + 1) of \(stages.count): \(stage)\(origin)")
         }
-        for doubt in doubts { Console.report("warning: \(doubt)") }
-        guard !doubts.isEmpty, !isDryRun, Console.isInteractive else { return }
-        let action: String = vacantAudience == nil ? "with these stages" : "to this audience"
-        try Consent.prompt.require(channel, to: "publish \(action)")
+        warnings.forEach(Console.warn)
     }
 }

@@ -84,8 +84,8 @@ struct Approve: KeyedCommand {
         _ = try await client.approve(approved.encoded)
         Console.report("\(certificate.ticket.site)/\(certificate.ticket.node) is approved")
         do { try ApprovalLog(folder: folder).record(approved) } catch {
-            Console.report(
-                "! cannot record the approval in \(folder.path) (\(Failure.message(of: error))); let the server reach the centre before you rotate the enrol key"
+            Console.warn(
+                "cannot record the approval in \(folder.path) (\(Failure.message(of: error))); let the server reach the centre before you rotate the enrol key"
             )
         }
     }

@@ -21,8 +21,8 @@ extension KeyDirectory {
             "wrote the ticket for \(order.node) at \(order.site) to \(out) (on that host, run: meshctl join \(flag)\(out))"
         )
         guard let earlier, warns else { return }
-        Console.report(
-            "! a ticket for \(order.site)/\(order.node) was already issued (\(Console.date(earlier.created))); the host that joins with the new one replaces any server of that name"
+        Console.warn(
+            "a ticket for \(order.site)/\(order.node) was already issued (\(Console.date(earlier.created))); the host that joins with the new one replaces any server of that name"
         )
     }
 

@@ -39,24 +39,22 @@ struct Leave: AsyncParsableCommand {
                 ?? "left the mesh without handing over its records")
     }
 
-    /// Warns if this server keeps records discarded by a revocation or fork, as no peer takes them.
+    /// Asks if this server keeps records discarded by a revocation or fork, as no peer takes them.
     private func confirmLossOfDiscards(_ client: NodeClient) async throws {
         let open: [IncidentView]
         do {
             open = try await client.incidents(site: nil).incidents
                 .filter { $0.kind == "discarded" && $0.acknowledged == nil }
         } catch let problem as Problem {
-            return Console.report("warning: cannot check for discarded records: \(problem.detail)")
+            return Console.warn("cannot check for discarded records: \(problem.detail)")
         }
         if open.isEmpty { return }
         let own: StatusView = try await client.status()
         let kept: [String] = open.filter { $0.reporters.contains("\(own.site)/\(own.node)") }.map(
             \.id)
         if kept.isEmpty { return }
-        Console.report(
-            "warning: this server keeps the records of \(kept.joined(separator: ", ")), which 'meshctl incidents export' cannot fetch once it has left; export them first, then run 'meshctl incidents ack'"
-        )
-        guard Console.isInteractive else { return }
-        try Consent.prompt.require(own.node, to: "leave without them")
+        try Consent.require([
+            "this server keeps the records of \(kept.joined(separator: ", ")), which 'meshctl incidents export' cannot fetch once it has left; export them first, then run 'meshctl incidents ack'"
+        ])
     }
 }

@@ -38,8 +38,8 @@ struct Replace: KeyedCommand {
         do {
             fleet = try await FleetOverview.state(at: client, root: folder.root())
         } catch {
-            Console.report(
-                "! the ticket may have outdated groups and settings: \(Failure.message(of: error))")
+            Console.warn(
+                "the ticket may have outdated groups and settings: \(Failure.message(of: error))")
         }
         let changes: [String: Bool] = known.isCentral ? [:] : fleet.groups(of: known.site)
         let groups: [String] = Set(known.groups + changes.keys).filter { changes[$0] ?? true }
@@ -54,7 +54,7 @@ struct Replace: KeyedCommand {
             ? try TicketSeeds(folder: folder).inherited(from: known, fleet: fleet) : seed
         if !seeds.isEmpty { Console.line("seeds:     \(seeds.joined(separator: ", "))") }
         if seeds.isEmpty, !known.isCentral {
-            Console.report("! no seeds are known for this server; give --seed to reach the centre")
+            Console.warn("no seeds are known for this server; give --seed to reach the centre")
         }
         var order = TicketOrder(
             site: known.site, node: known.node, isCentral: known.isCentral, groups: known.groups,
@@ -62,11 +62,10 @@ struct Replace: KeyedCommand {
         if let role = known.shard { order.partition = (known.servedRange ?? .all, role) }
         if let fault = order.problem { throw ValidationError(fault) }
         _ = try SeedsCommand.addresses(seed)
-        // The old ticket's details may come from the connected server. A script may skip confirming
-        // them only if they grant nothing beyond the SITE/NAME on the command line.
-        let isExplicit =
-            old == "\(known.site)/\(known.node)" && !known.isCentral && known.groups.isEmpty
-        try consent.require(known.node, to: "create the ticket", allowsNoInput: isExplicit)
+        // The old ticket's details may come from the connected server, so they were shown.
+        try consent.require(
+            ["the host that joins with this ticket takes the place of \(known.fullName)"],
+            naming: known.node)
         try SigningClock(.ticket, in: folder).advance(to: IssuedTicket(known).created)
         try folder.makeTicket(order, to: out, fleet: fleet)
     }

@@ -42,7 +42,7 @@ struct SimilarNames {
 extension SimilarNames {
     static func warn(of orders: [TicketOrder], folder: KeyDirectory?) throws {
         for warning in try warnings(of: orders, folder: folder) {
-            Console.report("warning: \(warning)")
+            Console.warn(warning)
         }
     }
 

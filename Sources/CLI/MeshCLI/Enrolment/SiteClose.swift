@@ -66,10 +66,9 @@ extension SiteCommand {
                         "\(server.name): unreachable for \(Console.age(server.unreachableSeconds)); records kept: \(server.records)"
                     )
                 }
-                Console.line(
-                    "! any writes that these servers accepted since then will be discarded; it is unknown whether there are any, so wait if \(site) is only offline"
-                )
-                try consent.require(site, to: "close it")
+                let risk: String =
+                    "any writes that these servers accepted since then will be discarded; it is unknown whether there are any, so wait if \(site) is only offline"
+                try consent.require([risk], naming: site)
                 // The site may have reconnected while the prompt was waiting.
                 let latest = try await planRevocations(client)
                 if latest.map(\.cutoffs) == all.map(\.cutoffs) { break }

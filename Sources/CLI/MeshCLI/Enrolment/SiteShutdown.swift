@@ -33,7 +33,7 @@ struct SiteShutdown {
             Console.line(
                 "\(site)/\(server.node): running; it will hand over its records and stop for good")
         }
-        try consent.require(site, to: "close it")
+        try consent.require(["\(site) will have no servers"], naming: site)
         // The gateway goes last, because it relays the orders and the records of the others.
         let isRelayed: (PeerView) -> Bool = { $0.path.hasPrefix("via") }
         for server in servers.filter(isRelayed) + servers.filter({ !isRelayed($0) }) {

@@ -99,7 +99,7 @@ struct TicketCommand: AsyncParsableCommand {
     }
 
     struct Cancel: KeyedCommand {
-        static let warning: String =
+        static let risk: String =
             "any server that joined with one of these tickets but has not yet connected will be removed"
         static let configuration = CommandConfiguration(
             commandName: "cancel", abstract: "Cancel tickets so that they can no longer be used.",
@@ -142,7 +142,7 @@ struct TicketCommand: AsyncParsableCommand {
                     "\(ticket.name)  \(ticket.server), created \(Console.date(ticket.created))")
             }
             guard !chosen.isEmpty else { return Console.report("no tickets to cancel") }
-            try consent.require([Self.warning], naming: "cancel")
+            try consent.require([Self.risk], naming: "cancel")
             try await folder.cancelUnused(chosen, at: client)
             Console.report("tickets cancelled: \(chosen.count)")
         }
@@ -214,8 +214,8 @@ struct IssuedTickets {
         }
         let unknown: Int = Set(users.keys).subtracting(all.map(\.serial)).count
         if unknown > 0 {
-            Console.report(
-                "! \(folder.path) lacks the tickets of \(Console.count(unknown, "server")), which another copy of the keys has issued (run: meshctl keys refresh)"
+            Console.warn(
+                "\(folder.path) lacks the tickets of \(Console.count(unknown, "server")), which another copy of the keys has issued (run: meshctl keys refresh)"
             )
         }
     }

@@ -120,8 +120,8 @@ struct DeadLetterSearch {
             guard let chosen = selection.site, chosen != site else {
                 throw Failure("\(shard.message). Nothing was erased")
             }
-            Console.report(
-                "warning: repeat this later for the letters in \(scope): \(shard.message)")
+            Console.warn(
+                "repeat this later for the letters in \(scope): \(shard.message)")
         }
         return selected.sortedByKey.map(\.value)
     }

@@ -59,15 +59,12 @@ struct Erase: KeyedCommand {
         let drafts = try await preview(client)
         let letterDrafts: [Draft] = try await previewLetters(of: drafts, client)
         if dryRun { return }
-        guard consent.isGiven || Console.isInteractive else {
-            throw Failure("no terminal to confirm on; give --yes. Nothing was erased", code: 64)
-        }
         let folder = try keys.folder(for: connection)
         let root = try folder.root()
         let key = try folder.enrolKey(of: root)
         let erasures = try drafts.map { try sign($0, with: key, mesh: root.meshID) }
         let letters = try letterDrafts.map { try sign($0, with: key, mesh: root.meshID) }
-        try consent.require(["these keys are erased for good"], naming: namespace)
+        try consent.require(["these keys will be erased for good"], naming: namespace)
         // The letters go first, so that the keys still match if the command has to be repeated.
         for erasure in letters {
             _ = try await client.erase(erasure.encoded)
@@ -192,8 +189,8 @@ struct Erase: KeyedCommand {
         }
         for matches in scopes {
             guard let omitted = matches.omittedPlaces else { continue }
-            Console.report(
-                "warning: \(matches.scope) has more logs with future timestamps than an erasure can name; expired entries of \(omitted) of them can survive in archives and backups"
+            Console.warn(
+                "\(matches.scope) has more logs with future timestamps than an erasure can name; expired entries of \(omitted) of them can survive in archives and backups"
             )
         }
     }

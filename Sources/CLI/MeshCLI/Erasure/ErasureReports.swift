@@ -132,6 +132,6 @@ struct ErasureReports {
 
     private mutating func warn(_ reason: String) {
         areTicketsChecked = false
-        Console.notice("! cannot tell whether the centre knows every server: \(reason)")
+        Console.notice("warning: cannot tell whether the centre knows every server: \(reason)")
     }
 }

@@ -40,7 +40,7 @@ struct PartialErasures {
         let missing: [MissingRange] = try await partitions.forEachReachable { client, _ in
             for view in try await fetch(client) { parts[view.id, default: []].append(view) }
         }
-        for gap in missing { Console.notice("! the report is partial: \(gap.message)") }
+        for gap in missing { Console.notice("warning: the report is partial: \(gap.message)") }
         let views: [ErasureView] = parts.values.map { merged($0, missing: missing) }
         return (views.sorted { ($0.beforeMs, $0.id) > ($1.beforeMs, $1.id) }, missing)
     }

@@ -7,11 +7,11 @@ struct FleetApply: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "apply", abstract: "Make the mesh match a fleet file.",
         discussion: """
-            Checks the whole file, prints the plan and carries it out. At a terminal it asks \
-            first. After an interruption, run it again.
+            Checks the whole file, prints the plan and carries it out. After an interruption, run \
+            it again. What an earlier file declared and this one omits is removed.
 
-            What an earlier file declared and this one omits is removed. A script removes only \
-            settings, unless it confirms --prune, or the plan's ID from 'meshctl fleet diff'.
+            A plan with risks, which it marks with !, needs consent: an answer at a terminal, \
+            --yes, or --confirm with the plan's ID from 'meshctl fleet diff'.
 
             For a new mesh, run it once without a server to get the tickets, and again with \
             --context once the central server has joined.
@@ -26,11 +26,10 @@ struct FleetApply: AsyncParsableCommand {
     @OptionGroup var connection: Connection
 
     private var namesPlan: Bool { consent.name?.hasPrefix(FleetPlan.idPrefix) == true }
-    private var asks: Bool { Console.isInteractive && !consent.isGiven }
 
     func run() async throws {
-        // In 0.4.0 the mesh's name alone removed nothing, and scripts rely on that.
-        let removes: Bool = input.prune || namesPlan || asks
+        // Scripts rely on the mesh's name alone removing nothing.
+        let removes: Bool = input.prune || namesPlan || consent.name == nil || Consent.isGiven
         let (plan, mesh): (FleetPlan, ManagedMesh) = try await input.plan {
             try await ManagedMesh(
                 try keys.folder(for: connection), at: connection, for: .tickets, out: input.out,
@@ -49,8 +48,8 @@ struct FleetApply: AsyncParsableCommand {
             steps.isEmpty ? "nothing was changed" : "applied \(Self.count(steps, "change"))")
         let skipped: [FleetStep] = plan.steps.filter { !removes && $0.isGuardedRemoval }
         if !skipped.isEmpty {
-            Console.report(
-                "! skipped \(Self.count(skipped, "removal")), so the mesh differs from the file; apply it at a terminal, or give --confirm the ID that 'meshctl fleet diff' prints"
+            Console.warn(
+                "skipped \(Self.count(skipped, "removal")), so the mesh differs from the file; give --yes, or --confirm with the ID that 'meshctl fleet diff' prints"
             )
         }
         if mesh.client == nil {
@@ -62,7 +61,7 @@ struct FleetApply: AsyncParsableCommand {
                 meshctl fleet apply \(input.file) --context hq
                 """)
         } else if !mesh.unresolved.isEmpty {
-            Console.report("! the mesh may still differ from the file; see the warnings above")
+            Console.warn("the mesh may still differ from the file; see the warnings above")
         }
     }
 
@@ -76,22 +75,15 @@ struct FleetApply: AsyncParsableCommand {
         if !steps.isEmpty, let last = mesh.memory.revisions.last {
             Console.report("last applied by \(last.author), \(Console.date(last.timeMs))")
         }
-        let cautions: [String] = steps.flatMap(\.cautions)
-        let isRisky: Bool = steps.contains { $0.isGuardedRemoval || !$0.warnings.isEmpty }
-        let isDoubtful: Bool = !cautions.isEmpty || (!steps.isEmpty && !plan.doubts.isEmpty)
-        if consent.isGiven || isRisky || (asks && isDoubtful) {
-            let name: String = try mesh.keys.root().name
-            if !asks, consent.name != name {
-                Console.report(
-                    "--confirm takes the mesh's name, or the whole ID that 'meshctl fleet diff' prints, such as plan:3f9c0a71b2de"
-                )
-            }
-            try consent.require(name, to: "apply this plan")
-        } else if asks, !steps.isEmpty {
-            try consent.require("yes", to: "apply this plan")
-        } else {
-            for caution in cautions { Console.report("warning: not confirmed: \(caution)") }
+        let name: String = try mesh.keys.root().name
+        if consent.name ?? name != name {
+            Console.report(
+                "--confirm takes the mesh's name, or the whole ID that 'meshctl fleet diff' prints, such as plan:3f9c0a71b2de"
+            )
         }
+        let count: Int = steps.flatMap(\.risks).count
+        let summary: String = "the plan has \(Console.count(count, "risk")), marked with !"
+        try consent.require(count == 0 ? [] : [summary], naming: name)
     }
 
     private static func count(_ steps: [FleetStep], _ noun: String) -> String {

@@ -6,9 +6,10 @@ struct FleetDiff: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "diff", abstract: "Show how the mesh differs from a fleet file.",
         discussion: """
-            Marks what 'meshctl fleet apply' would add (+), change (~) and remove (-), and prints \
-            the plan's ID for 'apply --confirm'. Exits with 2 if the plan has a step. Differences \
-            that no step can change are named on standard error, and do not affect the exit code.
+            Marks what 'meshctl fleet apply' would add (+), change (~), remove (-) and risk (!), \
+            and prints the plan's ID for 'apply --confirm'. Exits with 2 if the plan has a step. \
+            Differences that no step can change are named on standard error, and do not affect \
+            the exit code.
             """)
 
     @OptionGroup var input: FleetFileArgument

@@ -11,7 +11,7 @@ struct FleetFile {
         var settings: [String: String] = [:]
         var upgrades: [String: String] = [:]
         /// The values that may have been misread. Only the reader sees their spelling.
-        var doubts: [FleetFileError] = []
+        var warnings: [FleetFileError] = []
         var line: Int = 0
     }
 

@@ -17,21 +17,18 @@ struct FleetFileArgument: ParsableArguments {
 
     /// Reads the file, then opens the mesh and compares the two.
     func plan(for open: () async throws -> ManagedMesh) async throws -> (FleetPlan, ManagedMesh) {
-        let bytes: [UInt8] = try SystemFile(file).read(upTo: Self.byteCountMax + 1)
-        guard bytes.count <= Self.byteCountMax else {
-            throw Failure("\(file) is larger than \(Console.size(Self.byteCountMax))")
-        }
+        let bytes: [UInt8] = try SystemFile(file).readWhole(atMost: Self.byteCountMax)
         do {
             let wanted = try FleetFile(
                 text: SettingsText.decode(bytes, isJSON: file.hasSuffix(".json")))
             let mesh: ManagedMesh = try await open()
+            mesh.prunesForeign = prune
             let hash: String = FleetRevision.hash([String(decoding: bytes, as: UTF8.self)])
             let review = try await FleetReview(of: wanted, at: mesh.client)
-            let doubts: [FleetFileError] =
-                try review.doubts() + AuthorityPlan.doubts(about: wanted, in: mesh.keys)
-            var plan = try await FleetPlan(from: mesh, to: wanted, hash: hash, prunesForeign: prune)
-            plan.doubts = doubts.map { "\(file):\($0.line): \($0.reason)" }
-            plan.advice = review.advice.map { "\(file):\($0.line): \($0.reason)" }
+            let warnings: [FleetFileError] =
+                try review.warnings() + AuthorityPlan.warnings(about: wanted, in: mesh.keys)
+            var plan = try await FleetPlan(from: mesh, to: wanted, hash: hash)
+            plan.warnings = warnings.map { "\(file):\($0.line): \($0.reason)" }
             return (plan, mesh)
         } catch let error as FleetFileError {
             throw Failure("\(file):\(error.line): \(error.reason)")

@@ -13,6 +13,8 @@ struct FleetPlan {
 
     struct Report: Encodable {
         let differences: [Difference]
+        let risks: [String]
+        /// Includes the risks.
         let warnings: [String]
         let unresolved: [String]
         let leftAlone: [String]
@@ -29,9 +31,7 @@ struct FleetPlan {
     /// The subjects that no file has declared, which only `--prune` removes.
     private(set) var foreign: [String] = []
     /// What `FleetReview` found suspicious in the file.
-    var doubts: [String] = []
-    /// What works but could be cheaper. It needs no consent.
-    var advice: [String] = []
+    var warnings: [String] = []
     private var unresolved: [String] = []
     private let prunesForeign: Bool
     private let lastRevision: String
@@ -40,12 +40,11 @@ struct FleetPlan {
     /// The omitted names that still exist in the mesh.
     private var outstanding: Set<String> = []
 
-    init(from mesh: ManagedMesh, to file: FleetFile, hash: String, prunesForeign: Bool) async throws
-    {
+    init(from mesh: ManagedMesh, to file: FleetFile, hash: String) async throws {
         sites = Array(file.sites.keys)
         names = file.names
         self.file = hash
-        self.prunesForeign = prunesForeign
+        prunesForeign = mesh.prunesForeign
         lastRevision = mesh.memory.revisions.last?.id ?? ""
         // Without a centre, nothing shows whether an omitted name still exists.
         if mesh.client != nil {
@@ -73,11 +72,11 @@ struct FleetPlan {
         unresolved = mesh.unresolved
     }
 
-    /// Changes with the file, the last revision and the steps. It ignores the warnings' texts,
+    /// Changes with the file, the last revision and the steps. It ignores the risks' texts,
     /// whose counts of records change all the time.
     var id: String {
         let parts: [String] = steps.flatMap { step -> [String] in
-            ["\(step.action) \(step.warnings.count)"] + (step.identity ?? step.subjects)
+            ["\(step.action) \(step.risks.count)"] + (step.identity ?? step.subjects)
         }
         return Self.idPrefix + FleetRevision.hash([file, lastRevision] + parts)
     }
@@ -93,7 +92,8 @@ struct FleetPlan {
                 step.subjects.map {
                     Difference(action: step.action, subject: $0, detail: step.detail)
                 }
-            }, warnings: steps.flatMap { $0.warnings + $0.cautions } + doubts,
+            }, risks: steps.flatMap(\.risks),
+            warnings: steps.flatMap { $0.risks + $0.warnings } + warnings,
             unresolved: unresolved, leftAlone: prunesForeign ? [] : foreign, plan: id)
     }
 
@@ -101,13 +101,12 @@ struct FleetPlan {
         for step in steps {
             let suffix: String = step.detail.map { ": \($0)" } ?? ""
             for line in step.lines { Console.line(line + suffix) }
-            for warning in step.warnings + step.cautions { Console.line("! \(warning)") }
+            for risk in step.risks { Console.line("! \(risk)") }
         }
-        for doubt in doubts { Console.report("! \(doubt)") }
-        for note in advice { Console.report("note: \(note)") }
+        (steps.flatMap(\.warnings) + warnings).forEach(Console.warn)
         if prunesForeign {
             for subject in foreign {
-                Console.report("! --prune removes what no recorded file declared: \(subject)")
+                Console.warn("--prune removes what no recorded file declared: \(subject)")
             }
         } else if !foreign.isEmpty {
             Console.report(

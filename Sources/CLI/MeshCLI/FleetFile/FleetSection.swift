@@ -26,10 +26,9 @@ struct FleetStep {
     let action: Action
     /// The lines of the plan, such as `server york/a`. A step that works in bulk has several.
     let subjects: [String]
-    /// What the step puts at risk. A plan with a warning needs consent.
+    /// What the step would lose, which needs consent.
+    private let losses: [String]
     let warnings: [String]
-    /// Risks that 0.4.0 took without asking, so a script is only warned of them.
-    let cautions: [String]
     /// What a removal removes, as in `FleetFile.names`; empty if only a file can have made it.
     let names: [String]
     let perform: () async throws -> Void
@@ -41,13 +40,13 @@ struct FleetStep {
     var detail: String?
 
     init(
-        _ action: Action, _ subjects: [String], warnings: [String] = [], cautions: [String] = [],
+        _ action: Action, _ subjects: [String], risks: [String] = [], warnings: [String] = [],
         names: [String] = [], perform: @escaping () async throws -> Void
     ) {
         self.action = action
         self.subjects = subjects
+        losses = risks
         self.warnings = warnings
-        self.cautions = cautions
         self.names = names
         self.perform = perform
     }
@@ -58,6 +57,12 @@ struct FleetStep {
     }
 
     var isGuardedRemoval: Bool { action == .remove && !isRoutine }
+
+    /// A removal is a risk even if its section says no more about it.
+    var risks: [String] {
+        guard isGuardedRemoval, losses.isEmpty else { return losses }
+        return ["clients lose the \(Console.abbreviated(subjects))"]
+    }
 
     /// The subjects with their signs.
     var lines: [String] {

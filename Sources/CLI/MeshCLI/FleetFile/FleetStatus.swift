@@ -91,7 +91,7 @@ extension SettingsView {
             output.table(
                 ["SETTING", "VALUE", "SOURCE", "DECLARED"],
                 settings.map { [$0.name, $0.value ?? "-", $0.source, $0.declared ?? "-"] })
-            if let reason { Console.report("! \(status): \(reason)") }
+            if let reason { Console.warn("\(status): \(reason)") }
         }
         return .success
     }

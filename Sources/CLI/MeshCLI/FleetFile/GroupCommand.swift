@@ -124,12 +124,17 @@ struct GroupCommand: AsyncParsableCommand {
             let client = try selection.connection.client()
             let folder = try selection.keys.folder(for: selection.connection)
             let fleet = try await FleetOverview(client.acceptingPartial, root: try folder.root())
-            let known = GroupRow.all(fleet).filter { $0.group == selection.group }.map(\.site)
+            let rows: [GroupRow] = GroupRow.all(fleet).filter { $0.group == selection.group }
+            let known: [String] = rows.map(\.site)
             if !force, let site = selection.sites.first(where: { !known.contains($0) }) {
                 throw Failure(
                     "site '\(site)' is not in group '\(selection.group)' (run: meshctl group list); nothing was signed. To go ahead, add --force"
                 )
             }
+            try Consent.require(
+                rows.filter { $0.member && selection.sites.contains($0.site) }.map {
+                    "\($0.site) will stop serving the records and content of the group \($0.group)"
+                })
             try await selection.apply(isMember: false, fleet, keys: folder, client: client)
         }
     }
@@ -165,8 +170,8 @@ struct GroupCommand: AsyncParsableCommand {
             try output.list(rows, json: ["groups": rows], names: Set(rows.map(\.group)).sorted()) {
                 output.table(["GROUP", "SITE", "MEMBER", "SOURCE", "STATUS"], rows.map(\.cells))
                 for row in rows where row.status == GroupRow.partial {
-                    Console.report(
-                        "! \(row.site) receives \(row.group) only while its gateway has that group; declare it in the fleet file, or without one run: meshctl group add \(row.group) \(row.site)"
+                    Console.warn(
+                        "\(row.site) receives \(row.group) only while its gateway has that group; declare it in the fleet file, or without one run: meshctl group add \(row.group) \(row.site)"
                     )
                 }
             }

@@ -30,6 +30,8 @@ final class ManagedMesh {
     let out: String
     /// Whether the removals that need consent will run too.
     let prunes: Bool
+    /// Whether the plan also removes what no file has declared.
+    var prunesForeign: Bool = false
     /// The revisions before this run.
     private(set) var memory: FleetMemory = FleetMemory()
     /// The servers that have joined.
@@ -77,7 +79,7 @@ final class ManagedMesh {
     }
 
     func leaveUnresolved(_ text: String) {
-        Console.notice("! \(text)")
+        Console.notice("warning: \(text)")
         unresolved.append(text)
     }
 

@@ -45,7 +45,7 @@ struct RevisionRecorder {
     private func canSign() throws -> Bool {
         do { _ = try mesh.keys.enrolKey(of: mesh.keys.root()) } catch  where !Console.isInteractive
         {
-            Console.report("! this revision is not recorded: \(error)")
+            Console.warn("this revision is not recorded: \(error)")
             return false
         }
         return true

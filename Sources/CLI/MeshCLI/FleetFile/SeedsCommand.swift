@@ -19,6 +19,10 @@ struct SeedsCommand: AsyncParsableCommand {
         return Set(addresses).sorted()
     }
 
+    static func risks(from old: [Address], to new: [Address]) -> [String] {
+        old.filter { !new.contains($0) }.map { "servers will stop using the seed \($0)" }
+    }
+
     struct SetAll: KeyedCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Replace the seeds of every server.",
@@ -47,6 +51,7 @@ struct SeedsCommand: AsyncParsableCommand {
             guard !fleet.state.isSettled(at: .seeds(addresses)) else {
                 return Console.report("these are already the fleet's seeds; nothing was signed")
             }
+            try Consent.require(SeedsCommand.risks(from: fleet.state.seeds, to: addresses))
             try await FleetSigner(folder: folder).submit(
                 .seeds(addresses), after: fleet.state, to: client)
             Console.report("set the seeds; to see where they work, run: meshctl seeds show")

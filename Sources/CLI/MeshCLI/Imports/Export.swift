@@ -40,7 +40,7 @@ struct Export: AsyncParsableCommand {
         let client = try part.client(connection)
         if signed {
             if let site = site.name {
-                Console.report("warning: --signed exports all sites, not only \(site)")
+                Console.warn("--signed exports all sites, not only \(site)")
             }
             for try await line in try await client.signedExport(namespace) {
                 Console.write(line + [10])
@@ -68,8 +68,8 @@ struct Export: AsyncParsableCommand {
         }
         progress.end()
         if fileCount > 0 {
-            Console.report(
-                "warning: the export lacks the content of \(Console.count(fileCount, "file")); use 'meshctl file get', --signed or a backup"
+            Console.warn(
+                "the export lacks the content of \(Console.count(fileCount, "file")); use 'meshctl file get', --signed or a backup"
             )
         }
         if isEmpty, after == nil { await site.suggestOtherSites(of: namespace, client) }
@@ -105,8 +105,8 @@ struct Export: AsyncParsableCommand {
         let own = current.split(separator: ":").joined(separator: "/")
         let hidden = held.filter { $0 != own && !(own == "site" && $0.hasPrefix("site/")) }
         guard let first = hidden.first else { return }
-        Console.report(
-            "warning: records written under an earlier audience (\(namespace)@\(first)) are not in this export; --signed includes them"
+        Console.warn(
+            "records written under an earlier audience (\(namespace)@\(first)) are not in this export; --signed includes them"
         )
     }
 }

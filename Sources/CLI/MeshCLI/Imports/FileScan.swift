@@ -8,7 +8,6 @@ struct FileScan {
 
     let limits: RecordLimits
     let isForAllSites: Bool
-    let comparesValues: Bool
 
     private(set) var rowCount: Int = 0
     private(set) var samples: [ImportRecord] = []
@@ -23,13 +22,16 @@ struct FileScan {
             try check(record, hasKnownNames: isTable && rowCount > 0)
             keys.add(
                 record.site.map { $0.utf8 + [0] + record.key } ?? record.key,
-                value: comparesValues ? record.value.body : nil, line: record.line,
-                filledCount: record.filledCount)
+                value: Self.comparable(record.value), line: record.line)
             if cache?.append(record) == false { cache = nil }
             if samples.count < Self.sampleCount { samples.append(record) }
             rowCount += 1
             if rowCount.isMultiple(of: 1000) { progress(rowCount) }
         }
+    }
+
+    private static func comparable(_ value: ImportRecord.Value) -> [UInt8]? {
+        if case .count(let count) = value { Array("\(count)".utf8) } else { value.body }
     }
 
     private func check(_ record: ImportRecord, hasKnownNames: Bool) throws {

@@ -13,9 +13,9 @@ struct Import: AsyncParsableCommand {
         commandName: "import", abstract: "Import records from a CSV, TSV, xlsx or JSON file.",
         discussion: """
             Each row is stored as a JSON object. Its key is the values of the --key columns, \
-            joined with '/'. If several rows have the same key, the last one wins. The format, \
-            separator and header are detected; --dry-run shows the result. Cells are \
-            stored as text unless you give --types.
+            joined with '/'. If different rows have the same key, the last one wins, which needs \
+            consent. The format, separator and header are detected; --dry-run shows the result. \
+            Cells are stored as text unless you give --types.
 
             The whole file is checked first, and nothing is written if a row is bad. If the \
             server refuses a row, the import reports how many rows were written. Correct the cause \
@@ -158,9 +158,7 @@ struct Import: AsyncParsableCommand {
     private func scan(_ source: ImportSource, limits: RecordLimits, policy: NamespaceView?) throws
         -> FileScan
     {
-        var scan = FileScan(
-            limits: limits, isForAllSites: site.isAll,
-            comparesValues: dryRun || policy?.merge == "log")
+        var scan = FileScan(limits: limits, isForAllSites: site.isAll)
         var progress = ImportProgress("read", size: source.input.file.size)
         defer {
             progress.end()
@@ -171,8 +169,7 @@ struct Import: AsyncParsableCommand {
         return scan
     }
 
-    /// Refuses a repeated key that a log would refuse, and asks before a row replaces a fuller one.
-    /// Scripts get only a warning for the latter.
+    /// Refuses a repeated key that a log would refuse, and asks before a row replaces another.
     private func checkRepeats(in scan: FileScan, merge: String?) throws -> KeyCount.Repeats {
         let repeats: KeyCount.Repeats
         do { repeats = try scan.keys.repeats() } catch {
@@ -184,16 +181,13 @@ struct Import: AsyncParsableCommand {
                 "line \(change.earlierLine) has the same key with another value, and a log takes only one",
                 line: change.line)
         }
-        guard let loss = repeats.emptier.first else { return repeats }
-        let more: Int = repeats.emptier.count - 1
-        let notice: String =
-            "this row replaces line \(loss.earlierLine), which has the same key and more values"
+        guard let loss = repeats.changed.first else { return repeats }
+        let more: Int = repeats.changed.count - 1
+        let risk: String =
+            "this row replaces line \(loss.earlierLine), which has the same key and other values"
             + (more > 0 ? " (and \(more) more like it)" : "")
             + "; add a column to --key, or leave out such rows with --skip-empty"
-        Console.report("warning: " + name(notice, line: loss.line))
-        if !dryRun, Console.isInteractive {
-            try Consent.prompt.require(namespace, to: "keep only the last row of each key")
-        }
+        try Consent.require([name(risk, line: loss.line)], isDryRun: dryRun)
         return repeats
     }
 
@@ -237,7 +231,7 @@ struct Import: AsyncParsableCommand {
                 let site: String? = site.isAll ? record.site : self.site.name
                 if row == repeats.all.first?.row {
                     let notice: String = "key \(record.key[...].quoted) is the first to be repeated"
-                    Console.report("warning: " + name(notice, line: record.line))
+                    Console.warn(name(notice, line: record.line))
                 }
                 if dryRun, row == repeats.all.first?.row || row == repeats.changed.first?.row,
                     let refusal = await writer.refusal(
@@ -299,7 +293,7 @@ struct Import: AsyncParsableCommand {
     }
 
     private func report(rowCount: Int, repeatCount: Int, merge: String?) {
-        if rowCount == 0 { Console.report("warning: " + name("the file has no data rows")) }
+        if rowCount == 0 { Console.warn(name("the file has no data rows")) }
         guard repeatCount > 0 else { return }
         let rule: String =
             merge == "log"

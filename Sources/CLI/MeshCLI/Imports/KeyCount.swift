@@ -30,8 +30,6 @@ struct KeyCount {
         var all: Tally = Tally()
         /// The rows whose value differs from that of the previous row with their key.
         var changed: Tally = Tally()
-        /// The rows that have fewer filled cells than that row.
-        var emptier: Tally = Tally()
     }
 
     private struct Entry: BitwiseCopyable {
@@ -39,7 +37,6 @@ struct KeyCount {
         let value: Int
         let row: Int
         let line: Int
-        let filledCount: Int
     }
 
     private static let partCount: Int = 64
@@ -50,11 +47,10 @@ struct KeyCount {
     private var rowCount: Int = 0
     private var failure: (any Error)?
 
-    mutating func add(_ key: [UInt8], value: [UInt8]?, line: Int, filledCount: Int) {
+    mutating func add(_ key: [UInt8], value: [UInt8]?, line: Int) {
         guard failure == nil else { return }
         let entry = Entry(
-            key: Self.hash(key), value: value.map(Self.hash) ?? 0, row: rowCount, line: line,
-            filledCount: filledCount)
+            key: Self.hash(key), value: value.map(Self.hash) ?? 0, row: rowCount, line: line)
         let part: Int = entry.key & (Self.partCount - 1)
         buffers[part].append(entry)
         rowCount += 1
@@ -72,7 +68,6 @@ struct KeyCount {
                 let found = Repeat(row: later.row, line: later.line, earlierLine: earlier.line)
                 repeats.all.add(found)
                 if later.value != earlier.value { repeats.changed.add(found) }
-                if later.filledCount < earlier.filledCount { repeats.emptier.add(found) }
             }
         }
         return repeats

@@ -117,7 +117,7 @@ struct InputName {
     func report(_ warnings: Warnings) {
         for (line, message, count) in warnings.all {
             let more = count > 1 && line != nil ? " (and \(count - 1) more like it)" : ""
-            Console.report("warning: " + self(message + more, line: line))
+            Console.warn(self(message + more, line: line))
         }
     }
 }

@@ -10,6 +10,13 @@ struct IndexCommand: AsyncParsableCommand {
         abstract: "Manage the indexes that queries and SQL use.",
         subcommands: [Create.self, Suggest.self, ListAll.self, Remove.self])
 
+    private static func risks(losing index: IndexDefinition?, of namespace: String) -> [String] {
+        guard let lost = index?.fieldList else { return [] }
+        return [
+            "this removes \(lost) from the index of '\(namespace)'; queries that use them will fail"
+        ]
+    }
+
     struct Create: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "create", abstract: "Create or replace the index of a namespace.",
@@ -21,8 +28,7 @@ struct IndexCommand: AsyncParsableCommand {
                 quotes. Run this against a central server. Each server builds the index when it \
                 is first queried.
 
-                List every field that should stay. The command names those that it would remove, \
-                and asks for confirmation on a terminal. In a script it only warns.
+                List every field that should stay. Removing one needs consent.
 
                 Example:
                   meshctl index create menu cents:number name --text name
@@ -44,16 +50,9 @@ struct IndexCommand: AsyncParsableCommand {
             let parts = trigrams ? "trigrams" : "words"
             var index = IndexView(namespace: namespace, fields: fields, text: text, parts: parts)
             index.locale = locale
-            if let old = try await client.indexDefinitions()[namespace],
-                let lost = old.subtracting(IndexDefinition(index)).fieldList
-            {
-                Console.report(
-                    "! this removes \(lost) from the index of '\(namespace)'; queries that use them will fail"
-                )
-                if consent.isGiven || Console.isInteractive {
-                    try consent.require(namespace, to: "replace its index")
-                }
-            }
+            let old: IndexDefinition? = try await client.indexDefinitions()[namespace]
+            let lost: IndexDefinition? = old?.subtracting(IndexDefinition(index))
+            try consent.require(IndexCommand.risks(losing: lost, of: namespace), naming: namespace)
             _ = try await client.defineIndex(index)
             // Ignore a failure: a large index is not built yet, and queries repeat its warnings.
             QueryOutput.report(try? await client.quiet.index(of: namespace).warnings)
@@ -71,7 +70,6 @@ struct IndexCommand: AsyncParsableCommand {
 
         private func show() async throws {
             let view = try await connection.client().indexes()
-            guard output.isTable else { return try Console.json(view) }
             let rows = view.indexes.map { index in
                 [
                     index.namespace, index.fields.joined(separator: " "),
@@ -80,7 +78,9 @@ struct IndexCommand: AsyncParsableCommand {
                     index.locale ?? "-",
                 ]
             }
-            output.table(["NAMESPACE", "FIELDS", "TEXT", "LOCALE"], rows)
+            try output.list(view.indexes, json: view, name: \.namespace) {
+                output.table(["NAMESPACE", "FIELDS", "TEXT", "LOCALE"], rows)
+            }
         }
     }
 
@@ -93,9 +93,9 @@ struct IndexCommand: AsyncParsableCommand {
 
         func run() async throws {
             let client: NodeClient = try connection.client()
-            let lost: String? = try await client.indexDefinitions()[namespace]?.fieldList
+            let index: IndexDefinition? = try await client.indexDefinitions()[namespace]
+            try Consent.require(IndexCommand.risks(losing: index, of: namespace))
             try await client.removeIndex(of: namespace)
-            if let lost { Console.report("removed the index of '\(namespace)', with \(lost)") }
         }
     }
 }

@@ -24,7 +24,7 @@ enum QueryOutput {
     }
 
     static func report(_ warnings: [QueryWarning]?) {
-        for warning in warnings ?? [] { Console.report("warning: \(warning.message)") }
+        for warning in warnings ?? [] { Console.warn(warning.message) }
     }
 
     static func report(notesIn response: [UInt8]) {

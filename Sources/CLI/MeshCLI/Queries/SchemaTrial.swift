@@ -28,6 +28,17 @@ struct SchemaTrial {
         }
     }
 
+    /// Existing records that fail suggest that the clients' next writes will fail too.
+    static func risks(of schema: ValueSchema, in namespace: String, at client: NodeClient)
+        async throws -> [String]
+    {
+        var example: String?
+        let trial = try await SchemaTrial(schema, of: namespace, at: client) {
+            example = example ?? $0
+        }
+        return example.map { ["\(trial.summary), such as \($0)"] } ?? []
+    }
+
     private static func violation(_ schema: ValueSchema, _ record: RecordView) -> String? {
         guard ValueSchema.isJSON(record.contentType), let text = record.text
         else { return "the value is \(record.contentType), not JSON" }

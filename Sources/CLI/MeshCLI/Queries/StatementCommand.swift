@@ -41,9 +41,7 @@ struct StatementCommand: AsyncParsableCommand {
         func run() async throws {
             let client: NodeClient = try connection.client()
             let declared = FleetFile.Statement(sql: statement, parameters: parameters)
-            if try await FleetReview.report(at: client, { try $0.doubts(about: declared) }) {
-                try Consent.prompt.require(name, to: "save this statement")
-            }
+            try await FleetReview.report(at: client) { try $0.warnings(about: declared) }
             try await client.define(
                 StatementView(name: name, sql: statement, parameters: parameters))
         }
@@ -96,14 +94,15 @@ struct StatementCommand: AsyncParsableCommand {
 
         private func show() async throws {
             let view = try await connection.client().statements()
-            guard output.isTable else { return try Console.json(view) }
             let rows = view.statements.map {
                 [
                     $0.name, $0.parameters.isEmpty ? "-" : $0.parameters.joined(separator: " "),
                     $0.sql,
                 ]
             }
-            output.table(["STATEMENT", "PARAMETERS", "SQL"], rows)
+            try output.list(view.statements, json: view, name: \.name) {
+                output.table(["STATEMENT", "PARAMETERS", "SQL"], rows)
+            }
         }
     }
 
@@ -114,7 +113,11 @@ struct StatementCommand: AsyncParsableCommand {
         @Argument(help: "The name of the statement.") var name: String
         @OptionGroup var connection: Connection
 
-        func run() async throws { try await connection.client().remove(statement: name) }
+        func run() async throws {
+            let client: NodeClient = try connection.client()
+            try Consent.require(["clients lose the statement \(name)"])
+            try await client.remove(statement: name)
+        }
     }
 }
 
@@ -129,7 +132,8 @@ extension NamespaceCommand {
                 not validated.
 
                 An offline client may have queued writes that a new schema rejects. Use --dry-run \
-                to see which existing records would fail, and update the clients first.
+                to see which existing records would fail, and update the clients first. If any \
+                would, the change needs consent.
 
                 Examples:
                   meshctl namespace schema menu menu.schema.json --dry-run
@@ -162,9 +166,9 @@ extension NamespaceCommand {
             guard let file else { return Console.write(try await client.schema(of: name) + [10]) }
             let bytes: [UInt8] =
                 file == "-"
-                ? try SystemFile.standardInput.read()
+                ? try SystemFile.standardInput.readWhole()
                 : Array(try FileManager.default.readFile(file))
-            guard isTrial else { return try await client.define(schema: bytes, of: name) }
+            guard isTrial else { return try await define(bytes, at: client) }
             let schema: ValueSchema
             do throws(QueryError) { schema = try ValueSchema(decoding: bytes) } catch {
                 throw Failure(error.description)
@@ -174,6 +178,18 @@ extension NamespaceCommand {
             }
             Console.report(trial.summary)
             if trial.rejectedCount > 0 { throw ExitCode(2) }
+        }
+
+        /// The server is left to refuse a malformed schema or an unknown namespace.
+        private func define(_ document: [UInt8], at client: NodeClient) async throws {
+            do {
+                if let schema = try? ValueSchema(decoding: document) {
+                    try Consent.require(await SchemaTrial.risks(of: schema, in: name, at: client))
+                }
+            } catch let problem as Problem {
+                Console.warn("the existing records were not checked: \(problem.detail)")
+            }
+            try await client.define(schema: document, of: name)
         }
     }
 }

@@ -38,7 +38,7 @@ struct NamespaceDrop: KeyedCommand {
         let document = try keys.folder(for: connection).signPolicy(
             name, policy, acknowledged: .local, retention: .dropped, replacing: nil)
         Console.report(try await preview(client))
-        try consent.require(name, to: "remove all its records from every server")
+        try consent.require(["every server will remove all records of '\(name)'"], naming: name)
         _ = try await client.define(name, document.encoded)
         Console.report(
             "'\(name)' is dropped; 'meshctl namespace list' reports any delay in removing its records"

@@ -67,7 +67,9 @@ extension NamespaceCommand {
                 isRetired ? try sign(writers: .central, replacing: heads) : nil
             let retirement: PolicyDocument = try sign(
                 writers: .nobody, replacing: reopening.map { [$0] } ?? heads)
-            try consent.require(name, to: delete ? "delete all its records" : "retire it")
+            try consent.require(
+                retirement.settings.risks(replacing: known.settings, of: name)
+                    + (delete ? ["all records of '\(name)' will be deleted"] : []), naming: name)
             // A retired namespace refuses deletions too, so make it writable for the moment.
             if let reopening { _ = try await client.define(name, reopening.encoded) }
             if delete { try await deleteAllRecords(client) }

@@ -9,8 +9,9 @@ struct NamespaceSet: KeyedCommand {
             An omitted option keeps its value. To return to a default, give --ack local or \
             --retain forever. Run this against a central server.
 
-            A shorter retention period also applies to existing records. The command shows how \
-            many it removes, and asks for confirmation on a terminal. In a script it only warns.
+            A shorter retention period also applies to existing records, and the command shows \
+            how many it removes. That needs consent, as do a lower --ack, fewer --writers and a \
+            narrower --audience.
 
             The audience and the merge kind can change only while the namespace has no records. A \
             stolen server can still write under the old policy; if that matters, create a \

@@ -42,9 +42,9 @@ struct PolicyEditor {
     }
 
     func create(_ settings: PolicySettings) async throws {
-        let isDoubtful: Bool = try await review(settings)
+        try await review(settings)
         if confirmation.dryRun { return Console.line("'\(name)' would have \(settings.summary)") }
-        if isDoubtful { try confirmation.consent.require(name, to: "create it") }
+        try confirmation.consent.require([], naming: name)
         try await Self.submit(settings, of: name, replacing: [], signedIn: folder(), to: client)
     }
 
@@ -70,11 +70,10 @@ struct PolicyEditor {
             name: name, old: effective, new: new
         )
         .findings(from: client)
-        let warnings: [String] = findings.warnings
-        let isDoubtful: Bool = try await review(new)
+        try await review(new)
         if confirmation.dryRun {
             Console.line("'\(name)' would have \(summary)")
-            for warning in warnings { Console.line("! \(warning)") }
+            for text in findings.objections + findings.risks { Console.line("! \(text)") }
             guard findings.objections.isEmpty else {
                 throw Failure("the server would refuse this change")
             }
@@ -94,20 +93,16 @@ struct PolicyEditor {
                 "the policy of '\(name)' was signed by a retired key, so its options cannot be kept; nothing was done. Give all of --audience, --writers, --merge, --ack and --retain"
             )
         }
-        for warning in warnings { Console.report("! \(warning)") }
-        if confirmation.consent.isGiven || isDoubtful
-            || (!warnings.isEmpty && Console.isInteractive)
-        {
-            try confirmation.consent.require(name, to: "change its policy")
-        }
+        findings.objections.forEach(Console.warn)
+        try confirmation.consent.require(findings.risks, naming: name)
         try await Self.submit(new, of: name, replacing: heads, signedIn: folder, to: client)
         Console.report("'\(name)' now has \(summary)")
     }
 
-    private func review(_ settings: PolicySettings) async throws -> Bool {
+    private func review(_ settings: PolicySettings) async throws {
         let isForGroup: Bool = if case .group = settings.policy.audience { true } else { false }
-        return try await FleetReview.report(at: client, readsGroups: isForGroup) {
-            $0.doubts(about: settings, of: name)
+        try await FleetReview.report(at: client, readsGroups: isForGroup) {
+            $0.warnings(about: settings, of: name)
         }
     }
 

@@ -30,10 +30,34 @@ struct PolicySettings: Equatable {
         retention.expiredKeysPeriod.map { " (expired keys \($0))" } ?? ""
     }
 
+    private var sitesMayWrite: Bool {
+        policy.writers == .any || (policy.writers == .site && policy.audience != .all)
+    }
+
+    /// The durability and access that a change to these settings takes away.
+    func risks(replacing old: PolicySettings, of name: String) -> [String] {
+        var risks: [String] = []
+        if ack.copyCount < old.ack.copyCount {
+            risks.append("writes to '\(name)' will be acknowledged with fewer copies")
+        } else if old.ack == .central, ack != .central {
+            risks.append("writes to '\(name)' will be acknowledged before they leave their site")
+        }
+        let (was, now) = (old.policy.writers, policy.writers)
+        if was != .nobody, now == .nobody {
+            risks.append("'\(name)' will refuse all writes")
+        } else if old.sitesMayWrite, !sitesMayWrite || (was == .any && now == .site) {
+            risks.append("fewer servers will be allowed to write to '\(name)'")
+        }
+        if policy.audience != old.policy.audience, policy.audience != .all {
+            risks.append(
+                "sites will lose access to '\(name)', whose audience was \(old.policy.audience.name)"
+            )
+        }
+        return risks
+    }
+
     /// The settings of a new namespace whose retention was not stated.
     var withDefaultRetention: PolicySettings {
-        let sitesMayWrite: Bool =
-            policy.writers == .any || (policy.writers == .site && policy.audience != .all)
         guard policy.merge.supportsExpiry, sitesMayWrite else { return self }
         return PolicySettings(policy: policy, ack: ack, retention: .defaultForExpiry)
     }
@@ -88,6 +112,16 @@ struct PolicySettings: Equatable {
         guard let text else { return nil }
         guard let value = parser(text) else { throw ValidationError("\(rule), not '\(text)'") }
         return value
+    }
+}
+
+extension AckLevel {
+    fileprivate var copyCount: Int {
+        switch self {
+        case .local: 1
+        case .site(let count): count
+        case .central, .delivered: 2
+        }
     }
 }
 

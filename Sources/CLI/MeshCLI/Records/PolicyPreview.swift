@@ -4,18 +4,17 @@ import MeshAPI
 import MeshClient
 import MeshReplication
 
-/// Counts the records that a change of policy would remove or make unusable.
+/// Finds what a change of policy would lose, and counts the records that it would remove or strand.
 struct PolicyPreview {
     struct Findings {
         /// Why the server would refuse the change.
         var objections: [String] = []
-        /// What a shorter period would remove.
-        var expiry: String?
+        /// The durability and access that it takes away, and the records that it removes.
+        var losses: [String] = []
         /// Why some records were not counted.
         var gap: String?
 
-        /// Empty if nothing is at risk.
-        var warnings: [String] { objections + [expiry, gap].compactMap { $0 } }
+        var risks: [String] { losses + [gap].compactMap { $0 } }
     }
 
     let name: String
@@ -35,7 +34,7 @@ struct PolicyPreview {
     }
 
     func findings(from client: NodeClient) async throws -> Findings {
-        var findings = Findings()
+        var findings = Findings(losses: new.risks(replacing: old, of: name))
         guard shorterPeriod != nil || strandsRecords else { return findings }
         do {
             let status: StatusView = try await client.status()
@@ -46,12 +45,13 @@ struct PolicyPreview {
                     "\(status.site)/\(status.node) is not central, and holds only the records that its own site receives"
             }
             let total: Int = scopes.recordCount { old.policy.has($0) }
-            if let period = shorterPeriod, total > 0 || gap != nil {
+            if let period = shorterPeriod {
                 var count = ExpiryCount(of: name, policy: old.policy, period: period)
                 if let missing = try await count.readFleet(client.quiet).first {
                     gap = gap ?? missing.message
                 }
-                findings.expiry = describe(count, of: total, after: period, isPartial: gap != nil)
+                findings.losses.append(
+                    describe(count, of: total, after: period, isPartial: gap != nil))
             }
             findings.gap = gap.map { "the count is partial: \($0)" }
             if strandsRecords {

@@ -45,7 +45,7 @@ struct RightsCommand: AsyncParsableCommand {
                         noHeaders: output.noHeaders)
                 }
                 if output.isTable { explain(view) }
-                if !view.complete { Console.report("warning: not all counters were examined") }
+                if !view.complete { Console.warn("not all counters were examined") }
                 return view.servers.contains { $0.stranded > 0 } ? ExitCode(2) : .success
             }
         }
@@ -61,8 +61,8 @@ struct RightsCommand: AsyncParsableCommand {
                 if let holder = server.holder {
                     Console.report("\(server.server) has handed its rights to \(holder)")
                     if server.reachable {
-                        Console.report(
-                            "warning: \(server.server) sells nothing with a floor until \(holder) returns them. It may lack that server's latest sales, which a handover would let it sell again"
+                        Console.warn(
+                            "\(server.server) sells nothing with a floor until \(holder) returns them. It may lack that server's latest sales, which a handover would let it sell again"
                         )
                     }
                 }
@@ -137,8 +137,7 @@ struct RightsCommand: AsyncParsableCommand {
                 return Console.line("this server is not catching up, so nothing was changed")
             }
             let name: String = server.split(separator: "/").last.map(String.init) ?? server
-            if !consent.isGiven { Console.report(Self.risk) }
-            try consent.require(name, to: "let \(server) sell without catching up")
+            try consent.require([Self.risk], naming: name)
             _ = try await client.resume()
             Console.line("\(server) no longer waits for its peers")
         }
@@ -174,13 +173,12 @@ struct RightsCommand: AsyncParsableCommand {
         func run() async throws {
             let client = RightsClient(try connection.client())
             let name: String = server.split(separator: "/").last.map(String.init) ?? server
-            if !consent.isGiven { Console.report(Self.condition) }
-            try consent.require(name, to: "hand over the rights of \(server)")
+            try consent.require([Self.condition], naming: name)
             let view: SiteRightsView = try await client.release(server)
             Console.line("released the rights of \(server) to \(view.heir ?? "its site")")
             for heir in view.servers where heir.server == view.heir && !heir.reachable {
-                Console.report(
-                    "warning: \(heir.server) is unreachable too; if it is switched off, hand over its rights as well"
+                Console.warn(
+                    "\(heir.server) is unreachable too; if it is switched off, hand over its rights as well"
                 )
             }
         }

@@ -153,7 +153,7 @@ struct LeaseCommand: AsyncParsableCommand {
         @OptionGroup var connection: Connection
 
         func run() async throws {
-            try consent.require(name, to: "forget the service and its progress")
+            try consent.require(["the progress of \(name) will be deleted"], naming: name)
             try await connection.client().retireService(name, site: site)
             Console.line("retired \(name)")
         }

@@ -44,7 +44,7 @@ struct LeaseRunner: Sendable {
         renewals.cancel()
         await renewals.value
         do { try await client.releaseLease(name, instance: instance) } catch {
-            Console.report("warning: the lease is left to expire: \(Failure.message(of: error))")
+            Console.warn("the lease is left to expire: \(Failure.message(of: error))")
         }
         return status
     }
@@ -103,7 +103,7 @@ struct LeaseRunner: Sendable {
                 return
             } catch {
                 if !isFailing, !Task.isCancelled {
-                    Console.report("warning: \(Failure.message(of: error)); trying again")
+                    Console.warn("\(Failure.message(of: error)); trying again")
                 }
                 isFailing = true
             }

@@ -20,8 +20,8 @@ struct ReinstatedServers {
     func requireNone(in site: String) async throws {
         try Sodium.start()
         do { try await check(site) } catch let problem as Problem where problem.status == 403 {
-            Console.report(
-                "! cannot check for replaced hosts of \(site): \(problem.detail); if the split does not end, revoke the hosts of \(site) that were replaced, which `meshctl peers` shows as left or away"
+            Console.warn(
+                "cannot check for replaced hosts of \(site): \(problem.detail); if the split does not end, revoke the hosts of \(site) that were replaced, which `meshctl peers` shows as left or away"
             )
         }
     }

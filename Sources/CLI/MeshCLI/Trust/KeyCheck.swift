@@ -42,7 +42,7 @@ struct KeyCheck: Sendable {
                 throw Failure("\(problem). Its \(role.rawValue) key was retired; nothing was done")
             }
             guard use.tolerates(comparison) else { throw Failure("\(problem); nothing was done") }
-            Console.report("! \(problem)")
+            Console.warn(problem)
         }
         if use == .tickets { try checkSecret(against: view.secretEpoch) }
         if case .policy(let namespace) = use { try await advancePolicyClock(of: namespace) }
@@ -55,8 +55,8 @@ struct KeyCheck: Sendable {
         {
             // Warn only for tickets. The server checks other documents when they are submitted.
             if use == .tickets {
-                Console.report(
-                    "! cannot check whether \(folder.path) is outdated: \(problem.detail)")
+                Console.warn(
+                    "cannot check whether \(folder.path) is outdated: \(problem.detail)")
             }
             return nil
         }
@@ -70,7 +70,7 @@ struct KeyCheck: Sendable {
         guard served - own < MeshSecrets.epochsMax else {
             throw Failure("\(problem). A server with that secret cannot link; nothing was done")
         }
-        Console.report("! \(problem)")
+        Console.warn(problem)
     }
 
     /// Dates the next policy after the current one, whose signer may have had a faster clock.

@@ -155,7 +155,9 @@ extension KeysCommand {
                     let own: UInt32 = try SecretHistory(folder, root: root).secrets.newest.epoch
                     return Console.line("the mesh secret is at epoch \(max(own, served))")
                 }
-                try consent.require(root.name, to: "rotate the mesh secret")
+                try consent.require(
+                    ["a server that misses eight rotations of the secret is shut out"],
+                    naming: root.name)
                 return try await changeSecret(folder, root, after: served, client: client)
             }
             var plan = try await makePlan(client, folder, root: root)
@@ -164,7 +166,8 @@ extension KeysCommand {
             let signers = try folder.rootKeys(of: root, for: "a new root document")
             while true {
                 let subject: String = role == .all ? "these keys" : "the \(role.rawValue) key"
-                try consent.require(root.name, to: "retire \(subject)")
+                try consent.require(
+                    ["only the listed documents of \(subject) stay valid"], naming: root.name)
                 // Documents that arrived while the prompt was waiting need confirmation too.
                 let latest = try await makePlan(client, folder, root: root)
                 if latest.allowlist == plan.allowlist { break }
@@ -185,14 +188,14 @@ extension KeysCommand {
             guard role == .all else { return }
             do {
                 try await changeSecret(folder, next, after: served, client: client)
-                try TLSAuthority.replace(in: folder, fleet: plan.fleet)
+                try await TLSAuthority.replace(in: folder, fleet: plan.fleet, client: client)
             } catch { throw unfinished(error) }
         }
 
         /// Says how to finish a rotation that the key directory already has, and returns the error.
         private func unfinished(_ error: any Error) -> any Error {
             let rest: String = role == .all ? ", and then this command again" : ""
-            Console.report("! old keys may still work; to finish, run 'meshctl keys send'\(rest)")
+            Console.warn("old keys may still work; to finish, run 'meshctl keys send'\(rest)")
             return error
         }
 
@@ -245,8 +248,8 @@ extension KeysCommand {
                 try history.verify(served: served, by: ServerSecrets(connection))
             }
             if own < served {
-                Console.report(
-                    "! \(SecretHistory.problem(in: folder.path, epoch: own, served: served)). The new secret will follow the server's"
+                Console.warn(
+                    "\(SecretHistory.problem(in: folder.path, epoch: own, served: served)). The new secret will follow the server's"
                 )
             }
             return served

@@ -61,8 +61,8 @@ struct KeysMerge: AsyncParsableCommand {
         }
         showRotations(of: served, missingFrom: own, at: "the server")
         showRotations(of: own, missingFrom: served, at: folder.path)
-        Console.line("! a document that only one branch has excluded becomes valid again")
-        try consent.require(own.name, to: "accept all of these rotations as yours")
+        try consent.require(
+            ["a document that only one branch has excluded becomes valid again"], naming: own.name)
         try folder.write(merged)
         try await client.install(merged, within: connection.timeout)
         Console.report("in every copy of the key directory, run: meshctl keys refresh")

@@ -218,7 +218,9 @@ struct KeysRefresh: AsyncParsableCommand {
                 Console.line("  \(server.id.prefix(8))  \(server.name), issued \(date)")
             }
             if all {
-                try consent.require(root.name, to: "record their tickets as yours")
+                try consent.require(
+                    ["rotations will keep these servers, even if a thief enrolled them"],
+                    naming: root.name)
                 unconfirmed = []
             }
         }

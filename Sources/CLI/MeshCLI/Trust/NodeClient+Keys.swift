@@ -89,8 +89,8 @@ extension NodeClient {
         guard reachesStandby, view == nil else {
             throw Failure("\(done) but has not confirmed that it is in use; check the server's log")
         }
-        Console.report(
-            "! \(done) and stored it in PostgreSQL, so it applies on whichever host holds the lease. This host no longer responds, as after a takeover; check with 'meshctl keys status' on the standby's host"
+        Console.warn(
+            "\(done) and stored it in PostgreSQL, so it applies on whichever host holds the lease. This host no longer responds, as after a takeover; check with 'meshctl keys status' on the standby's host"
         )
     }
 }

@@ -100,7 +100,7 @@ enum Passphrase {
         let raw: [UInt8] = try SecretFile(path).read()
         var decoded: [UInt8] = raw
         do { decoded = Array(try SecretText(raw, name: path).text.utf8) } catch {
-            Console.report("! \(error), so the bytes of its first line are the passphrase")
+            Console.warn("\(error), so the bytes of its first line are the passphrase")
         }
         let isInLine: (UInt8) -> Bool = { $0 != 10 && $0 != 13 }
         return (Array(decoded.prefix(while: isInLine)), Array(raw.prefix(while: isInLine)))

@@ -66,6 +66,10 @@ struct Revoke: KeyedCommand {
         }
     }
 
+    private static func risk(to server: String) -> String {
+        "\(server) will be shut out for good, and its unsent writes lost"
+    }
+
     private static func milliseconds(_ text: String) -> UInt64? {
         guard let date = try? Date(text, strategy: .iso8601) else { return nil }
         return UInt64(max(0, date.timeIntervalSince1970 * 1000))
@@ -97,7 +101,7 @@ struct Revoke: KeyedCommand {
             if dryRun { return }
             _ = try folder.revokeKey()
             try signer.refuseEmpty(cutoffs, of: node)
-            try consent.require(target.ticket.node, to: "revoke it")
+            try consent.require([Self.risk(to: target.ticket.fullName)], naming: target.ticket.node)
             if consent.isGiven { break }
             // Writes that arrived while the prompt was waiting change the plan, so confirm again.
             let latest = try await client.revocationPlan(target.node.description, since: time)
@@ -138,7 +142,7 @@ struct Revoke: KeyedCommand {
             "! the centre has not seen this server, so its ticket will be cancelled: its unsent writes are lost, and those that other servers hold are kept"
         )
         if dryRun { return }
-        try consent.require(ticket.node, to: "revoke it")
+        try consent.require([Self.risk(to: ticket.server)], naming: ticket.node)
         try await folder.cancel([ticket], reason: reason, at: client)
         Console.report("the ticket of \(ticket.node) is cancelled")
         warn(

@@ -46,7 +46,7 @@ struct Unlock: AsyncParsableCommand {
 
     func validate() throws {
         if code != nil {
-            guard server == nil, challenge == nil, from == nil, !consent.isGiven else {
+            guard server == nil, challenge == nil, from == nil, consent.name == nil else {
                 throw ValidationError(
                     "--code unlocks the connected server, so it takes no server name, --challenge, --from or --confirm"
                 )
@@ -84,7 +84,7 @@ struct Unlock: AsyncParsableCommand {
     private func warnIfRunning(_ server: String, at client: NodeClient) async {
         let peers: [PeerView]
         do { peers = try await client.quiet.peers().peers } catch {
-            return Console.report("! cannot check whether \(server) is running")
+            return Console.warn("cannot check whether \(server) is running")
         }
         for peer in peers where peer.state == .alive {
             let name: String = "\(peer.site)/\(peer.node)"
@@ -92,15 +92,16 @@ struct Unlock: AsyncParsableCommand {
                 server == name || server == peer.node
                     || (server.count >= 8 && peer.id.hasPrefix(server))
             else { continue }
-            Console.report(
-                "! \(name) seems to be running, so this challenge may come from a copy of its disk")
+            Console.warn(
+                "\(name) seems to be running, so this challenge may come from a copy of its disk")
         }
     }
 
     private func authoriseUnlock(_ server: String, at client: NodeClient) async throws {
         let name = server.split(separator: "/").last.map(String.init) ?? server
         if challenge != nil { await warnIfRunning(server, at: client) }
-        try consent.require(name, to: "send the key of \(server)")
+        try consent.require(
+            ["whoever has the disk of \(server) will be able to read it"], naming: name)
         if let challenge {
             Console.line(try await client.unlockCode(for: server, challenge: challenge))
             return Console.report(

@@ -62,8 +62,8 @@ struct UpgradePublish: KeyedCommand {
         defer { FileManager.default.removeTemporary(folder) }
         for (path, package) in zip(packages, found) {
             let copy: String = "\(folder)/\(package.fileName)"
-            try DataDirectory.write(
-                Array(FileManager.default.readFile(path)), to: copy, mode: 0o600)
+            let bytes = Array(try FileManager.default.readFile(path, atMost: 1 << 30))
+            try DataDirectory.write(bytes, to: copy, mode: 0o600)
             // Listing the contents detects an incomplete download.
             try HostCommand.run(["dpkg-deb", "--contents", copy])
         }
@@ -77,7 +77,7 @@ struct UpgradePublish: KeyedCommand {
         let review = UpgradeReview(
             client: try connection.client(), root: try keys.unlockedFolder(for: connection).root(),
             folder: folder)
-        try await review.confirm(found, version: version)
+        try await review.check(found, version: version)
         try await publish.run()
     }
 }

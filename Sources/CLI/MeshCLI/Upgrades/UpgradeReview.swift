@@ -15,9 +15,8 @@ struct UpgradeReview {
     /// The directory with the new packages, under their names in a release.
     let folder: String
 
-    /// Throws if the release would cut servers off. An operator at a terminal must confirm any
-    /// warning, and a script goes on.
-    func confirm(_ packages: [DebianPackage], version: String) async throws {
+    /// Prints the warnings. Throws if the release would cut servers off.
+    func check(_ packages: [DebianPackage], version: String) async throws {
         var warnings: [String] = try await VersionFloor.check(publishing: version, at: client)
         let channel: ChannelView? = try await client.quiet.content().channels
             .first { $0.channel == UpgradeGate.channel }
@@ -25,9 +24,7 @@ struct UpgradeReview {
         for package in packages {
             warnings += try await dependencyWarnings(of: package, since: channel?.own.active)
         }
-        for warning in warnings { Console.report("warning: \(warning)") }
-        guard !warnings.isEmpty, Console.isInteractive else { return }
-        try Consent.prompt.require(version, to: "publish this version")
+        warnings.forEach(Console.warn)
     }
 
     private func downgradeWarnings(to version: String, in channel: ChannelView?) async -> [String] {

@@ -111,7 +111,8 @@ struct UpgradeStatus: AsyncParsableCommand {
             do { members = try await client.quiet.fleetChanges().servers } catch let problem
                 as Problem
             {
-                Console.notice("! servers that never reported may be missing: \(problem.detail)")
+                Console.notice(
+                    "warning: servers that never reported may be missing: \(problem.detail)")
             }
             let rollout = Rollout(view, members: members)
             try output.list(rollout.servers, json: rollout, name: \.name) {

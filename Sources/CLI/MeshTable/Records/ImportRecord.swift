@@ -17,8 +17,6 @@ package struct ImportRecord: Equatable, Sendable {
     package let value: Value
     /// The site that an exported record came from.
     package var site: String?
-    /// The number of the row's values that are not empty. Counters and exported records have 0.
-    package var filledCount: Int = 0
 
     package init(line: Int, key: [UInt8], value: Value) throws(TableError) {
         do throws(KeyError) { _ = try RecordKey(validating: key) } catch {

@@ -77,11 +77,7 @@ package final class JSONRecords: InputRecords {
             where !options.allowsRoundedKeys && part.written.isRoundedCode {
                 throw TableError.roundedKey(part.written, in: field, line: object.line)
             }
-            var record = try ImportRecord(line: object.line, key: key, value: try value(of: object))
-            if !options.isCounter {
-                record.filledCount = object.members.count { !Self.isEmpty($0.value) }
-            }
-            return record
+            return try ImportRecord(line: object.line, key: key, value: try value(of: object))
         }
         var suffix = ""
         if object["twin"] == Array("true".utf8) {

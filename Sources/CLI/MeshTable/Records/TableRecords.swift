@@ -85,9 +85,7 @@ package final class TableRecords: InputRecords {
                 continue
             }
             if !isTyped { profile() }
-            var record = try ImportRecord(line: row.line, key: try key(), value: try value())
-            if counter == nil { record.filledCount = row.filledCount }
-            return record
+            return try ImportRecord(line: row.line, key: try key(), value: try value())
         }
         return nil
     }

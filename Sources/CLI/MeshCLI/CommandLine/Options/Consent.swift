@@ -22,35 +22,35 @@ struct Consent {
 
     static func assume() { isAssumed.store(true, ordering: .relaxed) }
 
-    /// Prints the risks, as a dry run does.
-    static func show(_ risks: [String]) {
+    /// Prints the risks, if there are any, and throws unless the operator accepts them. A dry run
+    /// only prints them. The input of a script is left alone, because it may be the command's data.
+    static func require(_ risks: [String], isDryRun: Bool = false) throws {
         for risk in risks { Console.report("risk: \(risk)") }
+        if risks.isEmpty || isDryRun || isGiven { return }
+        guard Console.isInteractive else { throw refusal }
+        try ask(for: "yes")
     }
 
-    /// Prints the risks, if there are any, and throws unless the operator accepts them.
-    static func require(_ risks: [String]) throws { try Consent().require(risks, naming: nil) }
-
-    /// - Parameter expected: the name to type, pipe in or give with `--confirm`. Without one, a
-    ///   terminal is asked for "yes", and the input of a script is left alone.
-    func require(_ risks: [String], naming expected: String?) throws {
-        Self.show(risks)
-        if let name, let expected, name != expected {
+    /// The same for a command that takes `--confirm`.
+    ///
+    /// - Parameter expected: the name to type, pipe in or give with `--confirm`.
+    func require(_ risks: [String], naming expected: String) throws {
+        for risk in risks { Console.report("risk: \(risk)") }
+        if let name, name != expected {
             throw Failure("--confirm must be '\(expected)'; nothing was done")
         }
-        if risks.isEmpty || isGiven { return }
-        if Console.isInteractive {
-            StandardStream.errors.write("type '\(expected ?? "yes")' to go ahead: ".utf8)
-            if readLine()?.stripped == expected ?? "yes" { return }
-        } else if let expected, readLine()?.stripped == expected {
-            return
-        }
-        throw Failure("not confirmed; nothing was done (to accept the risk, add --yes)")
+        if !risks.isEmpty, !isGiven { try Self.ask(for: expected) }
     }
 
-    static let prompt: Consent = Consent()
+    private static func ask(for expected: String) throws {
+        StandardStream.errors.write("type '\(expected)' to go ahead: ".utf8)
+        let response: String? = readLine()
+        if response == nil { StandardStream.errors.write("\n".utf8) }
+        if response?.stripped != expected { throw refusal }
+    }
 
-    func require(_ expected: String, to action: String, allowsNoInput: Bool = false) throws {
-        try require([action], naming: expected)
+    private static var refusal: Failure {
+        Failure("not confirmed; nothing was done (to accept the risk, add --yes)")
     }
 }
 

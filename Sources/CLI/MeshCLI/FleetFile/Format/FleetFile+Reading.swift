@@ -19,7 +19,7 @@ extension FleetFile {
             ])
         level = try Level(members, line: root.line)
         seeds = try members["seeds"].map(Self.seeds) ?? []
-        level.doubts += members["seeds"]?.doubts(aboutSeeds: seeds) ?? []
+        level.warnings += members["seeds"]?.warnings(aboutSeeds: seeds) ?? []
         domains =
             try members["domains"]?.list(of: "a domain such as acme.com", where: NameSet.isDomain)
             ?? []
@@ -100,7 +100,7 @@ extension FleetFile {
 }
 
 extension FleetNode {
-    fileprivate func doubts(aboutSeeds seeds: [Address]) -> [FleetFileError] {
+    fileprivate func warnings(aboutSeeds seeds: [Address]) -> [FleetFileError] {
         seeds.compactMap { seed in
             guard let read = seed.legacyIPv4, read != seed.bareHost else { return nil }
             return error("'\(seed.host)' is read as \(read)")
@@ -127,7 +127,8 @@ extension FleetFile.Site {
                 SubjectAltName($0) != nil || SubjectAltName.endsInNumber($0)
             } ?? []
         for host in hosts where SubjectAltName.endsInNumber(host) {
-            level.doubts.append(node.error("new certificates omit '\(host)': it ends in a number"))
+            level.warnings.append(
+                node.error("new certificates omit '\(host)': it ends in a number"))
         }
         networks =
             try members["networks"]?.list(of: "a network such as 10.2.0.0/16") {
@@ -189,12 +190,12 @@ extension FleetFile.Level {
             if name == "mesh.seeds" {
                 let seeds: [String] = settings[name]?.split(separator: ",").map(String.init) ?? []
                 let addresses: [Address] = try node.locating { try seeds.map(Address.init(seed:)) }
-                doubts += node.doubts(aboutSeeds: addresses)
+                warnings += node.warnings(aboutSeeds: addresses)
             }
             if RemoteSettings.formats[name]?.kind == .number, text.hasSuffix(".000") {
-                doubts.append(node.error("'\(text)' is read as \(text.dropLast(4))"))
+                warnings.append(node.error("'\(text)' is read as \(text.dropLast(4))"))
             }
-            if text.contains("${") { doubts.append(node.error("variables are not expanded")) }
+            if text.contains("${") { warnings.append(node.error("variables are not expanded")) }
         }
     }
 }

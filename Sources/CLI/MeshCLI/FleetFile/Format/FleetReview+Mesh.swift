@@ -14,25 +14,21 @@ extension FleetReview {
         for view in try await client.statements().statements { statements[view.name] = view.sql }
     }
 
-    /// Reviews the declaration of a single command, and prints its doubts.
+    /// Reviews the declaration of a single command, and prints its warnings.
     ///
     /// - Parameter readsGroups: whether the check needs the sites and their groups.
-    /// - Returns: whether to ask for consent.
     static func report(
         at client: NodeClient, readsGroups: Bool = false, _ check: (FleetReview) throws -> [String]
-    ) async throws -> Bool {
+    ) async throws {
         var review: FleetReview
         do {
             review = try await FleetReview(of: FleetFile(), at: client.quiet)
             if readsGroups { try await review.readSites(at: client.quiet) }
         } catch let error as Problem {
             // A caller may have the right to declare, and none to list.
-            Console.report("! the declaration was not checked: \(Failure.message(of: error))")
-            return false
+            return Console.warn("the declaration was not checked: \(Failure.message(of: error))")
         }
-        let doubts: [String] = try check(review)
-        for doubt in doubts { Console.report("! \(doubt)") }
-        return !doubts.isEmpty && Console.isInteractive
+        try check(review).forEach(Console.warn)
     }
 
     private mutating func readSites(at client: NodeClient) async throws {

@@ -8,8 +8,8 @@ import MeshTrust
 
 /// Asks whether declarations can take effect. A name resolves in the file, or else in the mesh.
 ///
-/// What can never work is an error. What is probably a mistake is a *doubt*, which a terminal
-/// confirms and a script only prints. A single command reviews its declaration without a file.
+/// What can never work is an error, and what is probably a mistake is a warning. A single command
+/// reviews its declaration without a file.
 struct FleetReview {
     var file: FleetFile = FleetFile()
     /// What exists in the mesh.
@@ -18,9 +18,9 @@ struct FleetReview {
     /// The SQL text, by name.
     var statements: [String: String] = [:]
 
-    /// Reviews every entry, and returns the doubts in the order of their lines.
-    func doubts() throws -> [FleetFileError] {
-        var all: [FleetFileError] = file.levels.flatMap(\.doubts)
+    /// Reviews every entry, and returns the warnings in the order of their lines.
+    func warnings() throws -> [FleetFileError] {
+        var all: [FleetFileError] = file.levels.flatMap(\.warnings)
         func note(_ path: String, line: Int, _ check: () throws -> [String]) throws {
             do {
                 all += try check().map { FleetFileError("\(path): \($0)", line: line) }
@@ -31,53 +31,45 @@ struct FleetReview {
         for (name, group) in file.groups.sortedByKey
         where !group.settings.isEmpty || !group.upgrades.isEmpty {
             try note("groups.\(name)", line: group.line) {
-                doubts(aboutGroup: name) + doubts(aboutAddressIn: name)
+                warnings(aboutGroup: name) + warnings(aboutAddressIn: name)
             }
         }
-        try note("settings", line: file.level.line) { doubts(aboutAddressIn: nil) }
+        try note("settings", line: file.level.line) { warnings(aboutAddressIn: nil) }
         for (name, namespace) in file.namespaces.sortedByKey {
             try note("namespaces.\(name)", line: namespace.line) {
-                doubts(about: namespace.policy, of: name)
+                warnings(about: namespace.policy, of: name)
             }
         }
         for (name, statement) in file.statements.sortedByKey {
-            try note("statements.\(name)", line: statement.line) { try doubts(about: statement) }
+            try note("statements.\(name)", line: statement.line) { try warnings(about: statement) }
         }
         for (name, grants) in file.tokens.sortedByKey {
             for grant in grants {
-                try note("tokens.\(name)", line: grant.line) { doubts(about: grant) }
+                try note("tokens.\(name)", line: grant.line) { try warnings(about: grant) }
             }
         }
         return all.sorted { ($0.line, $0.reason) < ($1.line, $1.reason) }
     }
 
-    /// Names the new namespaces for which a cheaper merge kind would probably do. The records of an
-    /// existing namespace keep their kind.
-    var advice: [FleetFileError] {
-        file.namespaces.sortedByKey.compactMap { name, namespace -> FleetFileError? in
-            let policy: NamespacePolicy = namespace.policy.policy
-            guard policy.merge == .fields, policy.writers == .central, existing(name) == nil else {
-                return nil
-            }
-            return FleetFileError(
-                "namespaces.\(name): unless the centre patches single fields, merge register does the same work at a fraction of the cost",
-                line: namespace.line)
-        }
-    }
-
-    func doubts(about settings: PolicySettings, of name: String) -> [String] {
+    func warnings(about settings: PolicySettings, of name: String) -> [String] {
         let policy: NamespacePolicy = settings.policy
         guard policy.writers != .nobody else { return [] }
-        var doubts: [String] = []
-        if case .group(let group) = policy.audience { doubts += self.doubts(aboutGroup: group) }
+        var warnings: [String] = []
+        if case .group(let group) = policy.audience { warnings += self.warnings(aboutGroup: group) }
         if policy.audience == .all, policy.writers == .site {
-            doubts.append("no shop may write with audience all and writers site; use writers any")
+            warnings.append("no shop may write with audience all and writers site; use writers any")
         }
-        // The unit m, which reads as months, is the reason. A period in force was confirmed.
+        // The records of an existing namespace keep their merge kind.
+        if policy.merge == .fields, policy.writers == .central, existing(name) == nil {
+            warnings.append(
+                "unless the centre patches single fields, merge register does the same work at a fraction of the cost"
+            )
+        }
+        // The unit m, which reads as months, is the reason.
         if let period = settings.retention.period, (60..<86_400).contains(period.seconds),
             period.seconds % 60 == 0, existing(name)?.retain != period.description
         {
-            doubts.append("retain is only \(period.seconds / 60) minutes; for months, give days")
+            warnings.append("retain is only \(period.seconds / 60) minutes; for months, give days")
         }
         if case .site(let count) = settings.ack {
             let small: [String] = file.sites.sortedByKey.filter { _, site in
@@ -85,14 +77,14 @@ struct FleetReview {
                     && Self.holds(site, audience: policy.audience.name)
             }.map(\.key)
             if !small.isEmpty {
-                doubts.append(
+                warnings.append(
                     "ack site:\(count) needs more servers at \(Console.abbreviated(small))")
             }
         }
-        return doubts
+        return warnings
     }
 
-    func doubts(about statement: FleetFile.Statement) throws -> [String] {
+    func warnings(about statement: FleetFile.Statement) throws -> [String] {
         let all: [String: IndexDefinition] = indexes.merging(
             file.namespaces.compactMapValues(\.index)
         ) { $1 }
@@ -108,13 +100,14 @@ struct FleetReview {
         }
     }
 
-    func doubts(about grant: FleetFile.TokenGrant) -> [String] {
+    func warnings(about grant: FleetFile.TokenGrant) throws -> [String] {
+        try TokenTerms.check(grant.allow)
         let sites: [FleetFile.Site] = file.sites(of: grant).compactMap { file.sites[$0] }
         if sites.isEmpty, !grant.sites.isEmpty { return ["'sites' selects no site"] }
-        return grant.allow.compactMap { AppGrant($0) }.compactMap { doubt(about: $0, at: sites) }
+        return grant.allow.compactMap { AppGrant($0) }.compactMap { warning(about: $0, at: sites) }
     }
 
-    private func doubt(about grant: AppGrant, at sites: [FleetFile.Site]) -> String? {
+    private func warning(about grant: AppGrant, at sites: [FleetFile.Site]) -> String? {
         let name: String = grant.namespace
         if name == NamespacePolicy.statementNamespace, !grant.prefix.isEmpty {
             let statement = String(decoding: grant.prefix, as: UTF8.self)
@@ -136,13 +129,13 @@ struct FleetReview {
         return "\(grant.text) cannot write at a shop, because '\(name)' has writers central"
     }
 
-    private func doubts(aboutGroup name: String) -> [String] {
+    private func warnings(aboutGroup name: String) -> [String] {
         let isEmpty: Bool = !file.sites.values.contains { $0.groups.contains(name) }
         return isEmpty && !file.sites.isEmpty ? ["no site is in the group '\(name)'"] : []
     }
 
     /// - Parameter group: nil for the whole fleet.
-    private func doubts(aboutAddressIn group: String?) -> [String] {
+    private func warnings(aboutAddressIn group: String?) -> [String] {
         let level: FleetFile.Level? = if let group { file.groups[group] } else { file.level }
         guard let address = level?.settings["site.address"] else { return [] }
         let sites: [FleetFile.Site] = file.sites.values.filter { site in

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshTrust
 import MeshX509
 
 /// Chooses the domains of a new TLS authority. They leave room for later sites, because widening
@@ -25,7 +26,16 @@ struct AuthorityPlan {
         try self.init(domains: file.domains, hosts: file.sites.values.flatMap(\.hosts))
     }
 
-    init(domains: [String], hosts all: [String]) throws {
+    /// Covers the `hosts`, and those of every declared site.
+    init(for fleet: FleetState, domains: [String] = [], hosts: [String] = []) throws {
+        let declared: [String] = try FleetMemory(fleet).sites.flatMap {
+            (site: String) -> Set<String> in
+            try SiteNames(declared: fleet.declared("site", for: .site(site))).hosts.domains
+        }
+        try self.init(domains: domains, hosts: hosts + declared)
+    }
+
+    private init(domains: [String], hosts all: [String]) throws {
         let stated = try NameSet(checking: Self.privateDomains + domains)
         let hosts = try NameSet(checking: all.filter { !SubjectAltName.endsInNumber($0) })
         let outside: Set<String> = hosts.subtracting(hosts.permitted(by: stated)).domains
@@ -40,22 +50,22 @@ struct AuthorityPlan {
         guard CertificateSigner.isAvailable, !keys.hasFile("tls.key"), !keys.hasFile("tls.crt")
         else { return [] }
         let subject: String = Self.heading + constraints.entries.joined(separator: " ")
-        let cautions: [String] = assumed.map {
+        let warnings: [String] = assumed.map {
             "for 20 years, the TLS authority may certify all of \($0); state your own 'domains'"
         }
-        let warning: String =
+        let risk: String =
             "the mesh has a TLS authority already, and its devices will refuse a second one; copy tls.crt and tls.key to \(keys.path)"
-        let warnings: [String] = try await Self.exists(in: mesh) ? [warning] : []
+        let risks: [String] = try await Self.exists(in: mesh) ? [risk] : []
         return [
-            FleetStep(.add, [subject], warnings: warnings, cautions: cautions) {
-                _ = try TLSAuthority(keys, constraints: constraints)
+            FleetStep(.add, [subject], risks: risks, warnings: warnings) {
+                _ = try TLSAuthority(keys, plan: self)
                 Console.report("created a TLS authority; clients must trust \(keys.path)/tls.crt")
             }
         ]
     }
 
     /// Compares a file with the authority that exists, which `apply` cannot change.
-    static func doubts(about file: FleetFile, in keys: KeyDirectory) throws -> [FleetFileError] {
+    static func warnings(about file: FleetFile, in keys: KeyDirectory) throws -> [FleetFileError] {
         guard CertificateSigner.isAvailable, keys.hasFile("tls.crt") else { return [] }
         let rules = TicketCertificates(authority: try TLSAuthority.certificate(in: keys))
         let names: NameSet = rules.authority.profile.names

@@ -18,9 +18,19 @@ struct CertificateSection: FleetSection {
 
         /// The ways in which the update may lock clients out.
         var risks: [String] {
-            lostHosts.map { "the certificates of \(site) lose the host \($0)" }
-                + (profile.constrainsAddresses && !latest.profile.constrainsAddresses
-                    ? [TicketCertificates.networksWarning] : [])
+            var risks: [String] = lostHosts.map {
+                "the certificates of \(site) lose the host \($0)"
+            }
+            let networks: NameSet = latest.profile.names.addresses.subtracting(latest.subjectNames)
+            if latest.profile.certifiesAnyAddress, profile.constrainsAddresses {
+                risks.append(
+                    "at \(site), clients on BoringSSL (Dart, and Holdfast's own before 0.6.0) can then use only names and the addresses in 'hosts', and need servers of 0.6.0"
+                )
+            } else if networks.permitted(by: profile.names) != networks {
+                risks.append(
+                    "the certificates of \(site) lose the addresses outside its 'networks'")
+            }
+            return risks
         }
     }
 
@@ -65,14 +75,14 @@ struct CertificateSection: FleetSection {
             let kept: [String: String] =
                 mesh.prunes ? [:] : mesh.state.declared("site", for: .site(site.site))
             let names = try SiteNames(declared: kept.merging(declared.addresses) { $1 })
-            all += updates(at: site, toward: names, of: declared, policy, warnings: &warnings)
+            all += try updates(at: site, toward: names, of: declared, policy, warnings: &warnings)
         }
         for warning in warnings.sorted() { mesh.leaveUnresolved(warning) }
         guard !all.isEmpty else { return [] }
         return [
             FleetStep(
                 .change, all.map { "certificate \($0.site)/\($0.node)" },
-                warnings: Set(all.flatMap(\.risks)).sorted()
+                risks: Set(all.flatMap(\.risks)).sorted()
             ) {
                 try await submit(all)
             }
@@ -123,15 +133,15 @@ struct CertificateSection: FleetSection {
     private func updates(
         at site: TLSCertificatesView.Site, toward names: SiteNames, of declared: FleetFile.Site,
         _ policy: RenewalPolicy, warnings: inout Set<String>
-    ) -> [Update] {
+    ) throws -> [Update] {
         let rules = TicketCertificates(authority: policy.authority)
-        let profile: CertificateProfile = rules.profile(for: names)
-        return site.servers.sorted { $0.node < $1.node }.compactMap { server in
+        return try site.servers.sorted { $0.node < $1.node }.compactMap { server in
             guard let bytes = server.certificates,
                 let original = try? X509Certificate(der: Array(bytes)), original.isFromTicket,
                 !TLSAuthority.hasReplaced(issuerOf: original, policy.authority)
             else { return nil }
             if let warning = rules.shortfall(for: names) { warnings.insert(warning) }
+            let profile: CertificateProfile = try rules.profile(for: names, renewing: original)
             let latest: X509Certificate = policy.latest(of: original, at: site)
             // Mbed TLS gains nothing from a new intermediate until the authority is reissued.
             let isOutdated: Bool =

@@ -46,7 +46,7 @@ struct DeclarationSection: FleetSection {
 
     func steps(toward file: FleetFile) throws -> [FleetStep] {
         var subjects: [FleetStep.Action: [String]] = [:]
-        var warnings: [FleetStep.Action: [String]] = [:]
+        var risks: [FleetStep.Action: [String]] = [:]
         var routine: [String] = []
         var changes: [FleetChange.Setting] = []
         for (wanted, line) in entries(of: file) {
@@ -73,7 +73,7 @@ struct DeclarationSection: FleetSection {
             }
             let was: String? = old["http.listen"]
             if let listen = wanted.values["http.listen"], listen != was, Self.isLocal(listen) {
-                warnings[was == nil ? .add : .change, default: []].append(
+                risks[was == nil ? .add : .change, default: []].append(
                     "\(title): http.listen \(listen) cuts off the clients on other hosts")
             }
             if isContested {
@@ -86,7 +86,7 @@ struct DeclarationSection: FleetSection {
         reset.isRoutine = true
         let actions: [FleetStep.Action] = [.add, .change, .remove]
         let steps: [FleetStep] = actions.map { [changes] action in
-            FleetStep(action, subjects[action] ?? [], warnings: warnings[action] ?? []) {
+            FleetStep(action, subjects[action] ?? [], risks: risks[action] ?? []) {
                 try await mesh.sign(changes)
             }
         }

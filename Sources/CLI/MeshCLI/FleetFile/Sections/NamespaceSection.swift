@@ -52,11 +52,11 @@ struct NamespaceSection: FleetSection {
     func export(into file: inout FleetFile) {
         for policy in policies {
             file.namespaces[policy.namespace] = FleetFile.Namespace(policy: policy.settings)
-            if !isSettled(policy) { Console.report("! \(Self.doubt(about: policy))") }
+            if !isSettled(policy) { Console.warn(Self.suspicion(about: policy)) }
         }
     }
 
-    private static func doubt(about policy: PolicyDocument) -> String {
+    private static func suspicion(about policy: PolicyDocument) -> String {
         "the policy of '\(policy.namespace)' is contested or signed by a retired key; check its options"
     }
 
@@ -76,7 +76,8 @@ struct NamespaceSection: FleetSection {
                 step(
                     .remove, old.namespace, detail: "retire it, and keep its records",
                     signing: retired,
-                    warnings: isSettled(old) ? [] : [Self.doubt(about: old)]))
+                    risks: retired.risks(replacing: old.settings, of: old.namespace)
+                        + (isSettled(old) ? [] : [Self.suspicion(about: old)])))
         }
         return steps
     }
@@ -100,34 +101,17 @@ struct NamespaceSection: FleetSection {
         if let objection = findings.objections.first {
             throw FleetFileError(objection, line: wanted.line)
         }
-        let retires: Bool = new.policy.writers == .nobody && old.policy.writers != .nobody
         return step(
             .change, name, detail: new.summary(replacing: old.settings), signing: new,
-            warnings: findings.warnings + (retires ? ["'\(name)' will refuse all writes"] : []),
-            cautions: Self.cautions(of: name, from: old.settings, to: new))
-    }
-
-    private static func cautions(of name: String, from old: PolicySettings, to new: PolicySettings)
-        -> [String]
-    {
-        var cautions: [String] = []
-        if new.ack < old.ack {
-            cautions.append("writes to '\(name)' will be acknowledged with fewer copies")
-        }
-        // The cases are numbered from the narrowest to the widest, and then `nobody`.
-        let was: NamespacePolicy.Writers = old.policy.writers
-        if was != .nobody, new.policy.writers.rawValue < was.rawValue {
-            cautions.append("fewer servers will be allowed to write to '\(name)'")
-        }
-        return cautions
+            risks: findings.risks)
     }
 
     private func step(
         _ action: FleetStep.Action, _ name: String, detail: String,
-        signing settings: PolicySettings, warnings: [String] = [], cautions: [String] = []
+        signing settings: PolicySettings, risks: [String] = []
     ) -> FleetStep {
         FleetStep(
-            action, ["namespace \(name): \(detail)"], warnings: warnings, cautions: cautions,
+            action, ["namespace \(name): \(detail)"], risks: risks,
             names: action == .remove ? ["namespace \(name)"] : []
         ) {
             try await KeyCheck(.policy(namespace: name), of: keys, at: client).run()

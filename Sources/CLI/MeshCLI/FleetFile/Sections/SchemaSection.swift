@@ -39,9 +39,9 @@ struct SchemaSection: FleetSection {
                         try await client.removeSchema(of: name)
                     })
             case (let old, let new?):
-                let warnings: [String] = try await warnings(new, of: name, line: namespace.line)
+                let risks: [String] = try await risks(new, of: name, line: namespace.line)
                 steps.append(
-                    FleetStep(old == nil ? .add : .change, subjects, warnings: warnings) {
+                    FleetStep(old == nil ? .add : .change, subjects, risks: risks) {
                         try await client.define(schema: new, of: name)
                     })
             }
@@ -49,18 +49,12 @@ struct SchemaSection: FleetSection {
         return steps
     }
 
-    /// Existing records that fail suggest that the clients' next writes will fail too.
-    private func warnings(_ document: [UInt8], of name: String, line: Int) async throws -> [String]
-    {
+    private func risks(_ document: [UInt8], of name: String, line: Int) async throws -> [String] {
         let schema: ValueSchema
         do throws(QueryError) { schema = try ValueSchema(decoding: document) } catch {
             throw FleetFileError("the schema of '\(name)': \(error)", line: line)
         }
         guard namespaces.contains(name) else { return [] }
-        var example: String?
-        let trial = try await SchemaTrial(schema, of: name, at: client) {
-            example = example ?? $0
-        }
-        return example.map { ["\(trial.summary), such as \($0)"] } ?? []
+        return try await SchemaTrial.risks(of: schema, in: name, at: client)
     }
 }

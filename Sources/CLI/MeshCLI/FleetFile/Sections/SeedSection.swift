@@ -15,13 +15,10 @@ struct SeedSection: FleetSection {
         let old: [Address] = mesh.state.seeds
         guard !file.seeds.isEmpty, !mesh.state.isSettled(at: .seeds(file.seeds)) else { return [] }
         let was: String = old.isEmpty ? "" : " (was \(Self.text(old)))"
-        let cautions: [String] = old.filter { !file.seeds.contains($0) }.map {
-            "servers will stop using the seed \($0)"
-        }
         return [
             FleetStep(
                 old.isEmpty ? .add : .change, ["seeds: \(Self.text(file.seeds))\(was)"],
-                cautions: cautions
+                risks: SeedsCommand.risks(from: old, to: file.seeds)
             ) {
                 try await mesh.sign([.seeds(file.seeds)])
             }

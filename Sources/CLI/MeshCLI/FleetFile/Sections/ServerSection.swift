@@ -64,7 +64,7 @@ struct ServerSection: FleetSection {
         }
         for (name, server) in servers.sortedByKey
         where server.isCentral == false && file.sites[server.site]?.isCentral == true {
-            Console.report("! \(name) is not central, but would be in a mesh made from this file")
+            Console.warn("\(name) is not central, but would be in a mesh made from this file")
         }
     }
 
@@ -92,11 +92,12 @@ struct ServerSection: FleetSection {
         for order in orders { try check(order, in: file) }
         if orders.contains(where: { !$0.isCentral && $0.seeds.isEmpty }) {
             Console.notice(
-                "! the file has no 'seeds', so a new site finds the centre only on its own LAN")
+                "warning: the file has no 'seeds', so a new site finds the centre only on its own LAN"
+            )
         }
         let addition = FleetStep(
             .add, (staged + orders.map(\.server)).map { "server \($0)" },
-            cautions: try SimilarNames.warnings(of: orders, folder: mesh.keys)
+            warnings: try SimilarNames.warnings(of: orders, folder: mesh.keys)
         ) {
             for server in staged { try folder.file(of: server).commit() }
             guard !orders.isEmpty else { return }
@@ -140,9 +141,9 @@ struct ServerSection: FleetSection {
             subjects.append(
                 "ticket of \(order.server): \(isRetired ? "its key was retired" : "new seeds")")
         }
-        let warning: String =
+        let risk: String =
             "hand these tickets out again, but not to a host that has joined: it would be replaced. Give such a host mesh.seeds in its mesh.yaml, or keep its ticket with 'meshctl keys rotate enrol --include'"
-        return FleetStep(.change, subjects, warnings: [warning]) {
+        return FleetStep(.change, subjects, risks: [risk]) {
             // The old files stay until they are overwritten, so that an interrupted run resumes.
             _ = try mesh.keys.makeTickets(
                 orders, to: orders.map { folder.file(of: $0.server) }, fleet: mesh.state,
@@ -213,7 +214,7 @@ struct ServerSection: FleetSection {
         let cancellations: [FleetStep] = [true, false].compactMap { byOwner[$0] }.map { batch in
             FleetStep(
                 .remove, batch.map { "ticket \($0.name) of \($0.server)" },
-                warnings: [TicketCommand.Cancel.warning], names: batch.map { "server \($0.server)" }
+                risks: [TicketCommand.Cancel.risk], names: batch.map { "server \($0.server)" }
             ) {
                 try await mesh.keys.cancelUnused(batch, at: client)
             }

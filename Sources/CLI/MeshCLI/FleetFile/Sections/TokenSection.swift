@@ -5,6 +5,8 @@ import MeshAPI
 import MeshClient
 
 /// The API tokens of the sites in a fleet file. A change keeps the secret that the clients have.
+///
+/// A token that leaves the file is suspended and not revoked, so that a revert brings it back.
 struct TokenSection: FleetSection {
     private let mesh: ManagedMesh
     private let issuer: TokenIssuer
@@ -28,7 +30,7 @@ struct TokenSection: FleetSection {
         var sites: [String: [TokenTerms: [String]]] = [:]
         for (name, token) in tokens.sortedByKey where token.end > now {
             guard file.sites[token.siteName] != nil else {
-                Console.report("! left out the token \(name), because its site has no server")
+                Console.warn("left out the token \(name), because its site has no server")
                 continue
             }
             sites[token.name, default: [:]][TokenTerms(of: token), default: []].append(
@@ -48,9 +50,9 @@ struct TokenSection: FleetSection {
         var steps: [FleetStep] = []
         var undeclared: [String: TokenView]
         do { undeclared = try await issuer.all().currentByName } catch let problem as Problem
-            where file.tokens.isEmpty && !mesh.prunes
+            where file.tokens.isEmpty && !mesh.prunesForeign && (remembered.isEmpty || !mesh.prunes)
         {
-            // The list could only yield removals, which would be skipped.
+            // The list could yield no step that runs.
             mesh.leaveUnresolved("the tokens were not compared: \(problem.detail)")
             return [.postponing(Array(remembered))]
         }
@@ -71,7 +73,7 @@ struct TokenSection: FleetSection {
             $0.end > now
                 && (file.sites[$0.siteName] != nil || remembered.contains("token \($0.fullName)"))
         }
-        return steps + removed.map(revocation)
+        return steps + removed.map(suspension)
     }
 
     private func file(of name: String, at site: String) -> SecretFile {
@@ -81,10 +83,9 @@ struct TokenSection: FleetSection {
     private func creation(of name: String, at site: String, _ terms: TokenTerms) -> FleetStep {
         let file: SecretFile = file(of: name, at: site)
         // A restored centre cannot know what an offline site holds, so the file is the only sign.
-        let warning: String =
+        let risk: String =
             "\(file.path) exists, but its token was revoked or the centre lacks it; after a restore, wait until \(site) has reconnected"
-        let warnings: [String] = file.exists ? [warning] : []
-        var step = FleetStep(.add, ["token \(site)/\(name)"], warnings: warnings) {
+        var step = FleetStep(.add, ["token \(site)/\(name)"], risks: file.exists ? [risk] : []) {
             try SecretFile.createFolder(folder)
             try FileManager.default.createPrivateDirectory(file.folder)
             let expiry: UInt64? = terms.days.map { TokenTerms.expiry(days: $0, from: now) }
@@ -115,9 +116,12 @@ struct TokenSection: FleetSection {
             let was: String = token.expiresMs.map { Console.date($0) } ?? "never"
             risks.append("expires sooner (was \(was)); to avoid that, change its 'days'")
         }
+        let revival: String =
+            "the old secret of \(token.fullName) works again; if it was stolen, run 'meshctl token revoke'"
         var step = FleetStep(
             .change, ["token \(token.fullName): \(details.joined(separator: ", "))"],
-            warnings: risks.map { "the token \(token.fullName) \($0)" }
+            risks: risks.map { "the token \(token.fullName) \($0)" },
+            warnings: token.isSuspended ? [revival] : []
         ) {
             try await issuer.client.amendToken(token.name, change, site: token.site)
         }
@@ -125,9 +129,18 @@ struct TokenSection: FleetSection {
         return step
     }
 
-    private func revocation(of token: TokenView) -> FleetStep {
-        FleetStep(.remove, ["token \(token.fullName)"], names: ["token \(token.fullName)"]) {
-            try await issuer.client.revokeToken(token.name, site: token.site)
+    private func suspension(of token: TokenView) -> FleetStep {
+        let names: [String] = ["token \(token.fullName)"]
+        let risk: String = "the token \(token.fullName) stops working until a file has it again"
+        return FleetStep(.remove, names, risks: [risk], names: names) {
+            do {
+                try await issuer.client.amendToken(
+                    token.name, TokenChange(suspend: true), site: token.site)
+            } catch let problem as Problem where problem.status == 400 {
+                throw Failure(
+                    "cannot suspend \(token.fullName), which needs a centre with 0.6 or later: \(problem.detail)"
+                )
+            }
         }
     }
 }
