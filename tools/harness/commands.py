@@ -8,11 +8,13 @@ from typing import Any
 from .sandbox import Sandbox
 
 
-def describe(command: dict[str, Any], parent: str = "") -> Iterator[str]:
+def describe(command: dict[str, Any], parent: str = "", shared: tuple[str, ...] = ()) -> Iterator[str]:
+    """`shared` has the flags of the parent commands, which a subcommand accepts too."""
     path = f"{parent} {command['commandName']}".strip()
     if command["commandName"] == "help":
         return
     yield f"command {path}"
+    yield from (f"flag {path} {name}" for name in shared)
     position = 0
     for argument in command.get("arguments", []):
         names = [("--" if name["kind"] == "long" else "-") + name["name"] for name in argument.get("names", [])]
@@ -23,10 +25,12 @@ def describe(command: dict[str, Any], parent: str = "") -> Iterator[str]:
             continue
         for name in names:
             yield f"{argument['kind']} {path} {name}"
+        if argument["kind"] == "flag" and "--version" not in names:
+            shared += tuple(names)
         if not argument["isOptional"]:
             yield f"required {path} {names[0]}"
     for subcommand in command.get("subcommands", []):
-        yield from describe(subcommand, path)
+        yield from describe(subcommand, path, shared)
 
 
 def is_setting(sandbox: Sandbox, key: str) -> bool:

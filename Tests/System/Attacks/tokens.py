@@ -108,7 +108,7 @@ def define_a_namespace(bed):
     other = ("--audience", "site", "--writers", "site", "--merge", "log")
     done = create("notes", *other, "--token-file", token)
     expect(done.returncode != 0 and "--change" in done.stderr, f"{done.returncode} {done.stderr}")
-    done = create("notes", *other, "--change", "--token-file", token)
+    done = create("notes", *other, "--change", "--yes", "--token-file", token)
     expect(done.returncode == 0, done.stderr)
     shown = json.loads(centre.admin("GET", "/v1/namespaces")[2])["namespaces"]
     current = [one["audience"] for one in shown if one["name"] == "notes" and one["current"]]

@@ -458,7 +458,7 @@ class SourceSuite(SinkSuite):
         self.first.ctl("bridge", "replay", f"{self.name}/in", "--all")
         self.assert_becomes(lambda: [key for key, _ in self.records(prices)], ["last", "refused", "soup"])
         self.dead_letters("in", 3)
-        self.first.ctl("bridge", "discard", f"{self.name}/in", "--all")
+        self.first.ctl("bridge", "discard", f"{self.name}/in", "--all", "--yes")
         self.dead_letters("in", 0)
 
     def test_source_and_sink_on_one_topic_do_not_loop(self):

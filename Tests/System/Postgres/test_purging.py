@@ -42,7 +42,7 @@ class Purging(StoreTest):
             path, headers = "/v1/records/seats/a/increment?site=s1", {"Idempotency-Key": f"by{amount}"}
             self.assertEqual(server.http("POST", path, {"by": amount}, headers).status, 200)
         eventually(lambda: self.keys("record", "seats@site/s1").count("a") >= 2, "both cells")
-        hq.ctl("namespace", "create", "seats", *policy, "--retain=2s", "--change")
+        hq.ctl("namespace", "create", "seats", *policy, "--retain=2s", "--change", "--yes")
         eventually(lambda: self.keys("record", "seats@site/s1") == [], "the removal")
         self.expect(shop, "seats", [])
 
@@ -60,7 +60,7 @@ class Purging(StoreTest):
 
         for name, merge, audience in [("menu", "register", "all"), ("orders", "log", "site")]:
             policy = [f"--merge={merge}", f"--audience={audience}", "--writers=any", "--retain=3s"]
-            hq.ctl("namespace", "create", name, *policy, "--change", keys)
+            hq.ctl("namespace", "create", name, *policy, "--change", "--yes", keys)
         eventually(lambda: self.keys("record", "menu@all") == ["alice-key", "changed", "kept"], "the collection")
         eventually(lambda: self.keys("record", "orders@site/s1") == [], "the expiry")
         self.expect(shop, "orders", [])

@@ -105,7 +105,7 @@ def check_trust(host: Host) -> None:
     host.sh("meshctl keys rotate root --confirm acme")
     wait_for(
         "the rotation",
-        lambda: bool(host.sh("cmp keys/root /var/lib/mesh/root; meshctl content rotate holdfast.upgrade")),
+        lambda: bool(host.sh("cmp keys/root /var/lib/mesh/root; meshctl content rotate holdfast.upgrade --yes")),
     )
     host.publish("90.5", {"usr/bin/meshd": "[ ! -e /migrated ] && exec meshd.real"})
     host.sh("meshctl mesh create other --name acme --no-passphrase; cp --backup other/root /var/lib/holdfast-upgrade")

@@ -42,7 +42,7 @@ def record(mesh: Recording) -> None:
     assert removed <= stored_keys(centre)
     for name in ("orders", "prices"):
         policy = ["--audience=all", "--writers=any", f"--merge={NAMESPACES[name]}", "--retain=3s"]
-        centre.ctl("namespace", "create", name, f"--keys={mesh.keys}", *policy, "--change")
+        centre.ctl("namespace", "create", name, f"--keys={mesh.keys}", *policy, "--change", f"--confirm={name}")
     eventually(lambda: not removed & (stored_keys(centre) | stored_keys(shop)), "the removals", 120)
 
     centre.ctl("erase", "members", "alice-key", f"--keys={mesh.keys}", "--yes")

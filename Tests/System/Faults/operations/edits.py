@@ -11,6 +11,7 @@ from typing import Any
 from .checker import Violation
 from .fleet import Failure, Fleet
 
+SUSPENDED = 1  # The expiry of a token that has left the file.
 STEPS = 8
 REVERT_SHARE = 0.4
 # Each part of a file is absent, or has one of these values.
@@ -92,7 +93,7 @@ class Edits:
             if statement["name"] == name:
                 yield "statement", statement["sql"]
         for token in self._json(f"token list --site={name}")["tokens"]:
-            if not token.get("revoked"):
+            if token.get("expires_ms") != SUSPENDED:
                 yield ("token" if token["name"] == "till" else token["name"], " ".join(token["allow"]))
         tickets = [ticket["node"] for keys in self._directories for ticket in self._tickets(keys)]
         yield "tickets", " ".join(sorted(tickets))

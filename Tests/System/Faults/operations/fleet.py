@@ -124,9 +124,9 @@ class Fleet:
             case "token-revoke":
                 self.ctl(name, "token", "revoke", token, f"--site={self.model.tokens[token].scope.site}")
             case "group-add" | "group-remove":
-                self.ctl(name, *operation.kind.split("-"), GROUP, operation["SHOP"])
+                self.ctl(name, *operation.kind.split("-"), GROUP, operation["SHOP"], "--yes")
             case "retain":
-                self._define(name, namespace, "--change", f"--retain={PERIODS[operation['PERIOD']]}")
+                self._define(name, namespace, "--change", "--yes", f"--retain={PERIODS[operation['PERIOD']]}")
             case "drop":
                 self.ctl(name, "namespace", "drop", namespace, f"--confirm={namespace}")
             case "erase":

@@ -79,7 +79,9 @@ class Race:
         }
         (self._folder / f"{side}.yaml").write_text(json.dumps(declared))
         effects = {f"{kind} {member}" for kind in ("ticket", "token") for member in members}
-        return Command(f"fleet apply {name}/{side}.yaml --out={name}", effects | {f"{name}{side} merge=log"})
+        # The mesh's name skips the removal of what the other files have declared.
+        words = f"fleet apply {name}/{side}.yaml --out={name} --confirm=test"
+        return Command(words, effects | {f"{name}{side} merge=log"})
 
     def _tokens(self) -> list[str]:
         secrets = [path.read_bytes().strip() for path in self._folder.rglob("*.token*")]

@@ -134,7 +134,7 @@ def test_a_fleet_file_issues_once_and_then_keeps_the_secrets(sandbox, mesh, cent
     assert (centre.put("menu/a", "1", till).status, centre.get("menu", other).status) == (403, 401)
     assert "s1/b" not in centre.ctl("ticket", "list", "--unused").stdout
     assert "meshctl replace s1/b" in fleet("diff").stderr
-    centre.ctl("replace", "s1/b", "--out=b.ticket")
+    centre.ctl("replace", "s1/b", "--out=b.ticket", "--yes")
     for key in mesh.keys.glob("root-*.key"):
         key.unlink()
     assert centre.publish({"index.html": b"menu"}) == "web 1.2\n"

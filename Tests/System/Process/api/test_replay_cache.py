@@ -233,7 +233,7 @@ class Responses(Case):
         self.warm(soup, guest)
         self.centre.admin("DELETE", "/v1/records/menu/soup")
         self.becomes(soup, 404)
-        self.centre.ctl("group", "remove", "north", "s1", self.keys)
+        self.centre.ctl("group", "remove", "north", "s1", "--yes", self.keys)
         self.becomes(guest, 403)
 
     def test_cached_responses_count_towards_the_rate(self):

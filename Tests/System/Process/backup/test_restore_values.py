@@ -80,10 +80,10 @@ class RestoreValues(unittest.TestCase):
             stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
         ) as process:
-            prompt = b"make 2 writes? [y/N] "
+            prompt = b"meshctl: risk: 2 writes will replace what 'menu' holds now\ntype 'menu' to go ahead: "
             asked = process.stderr.read(len(prompt))
             self.put("menu/b/changed", 3)
-            os.write(keyboard, b"y\n")
+            os.write(keyboard, b"menu\n")
             self.assertEqual(asked, prompt)
             self.assertIn(b"'b/changed' was not restored: it has changed since the preview", process.stderr.read())
         self.assertEqual(process.returncode, ExitCode.ERROR)
@@ -122,7 +122,7 @@ class RestoreValues(unittest.TestCase):
         self.assertIn("a log has no deletion", results[2].stderr)
 
     def test_sites(self):
-        self.put("prices/tea", 1)
+        self.put("prices/tea?site=hq", 1)
         self.put("prices/tea?site=s1", 2)
         self.put("carts/7", 3, self.shop)
         eventually(lambda: self.values("carts?site=s1"), "replication")

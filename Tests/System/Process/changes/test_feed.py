@@ -71,7 +71,7 @@ def check_expiry_after_an_absence(case, mesh, server):
     case.assertEqual(len(consumer.read(server)), 2)
     checkpoint = lines(server, "namespace=visits")[-1]["checkpoint"]
     put_all(server, "visits", "c")
-    server.ctl("namespace", "set", "visits", "--retain=1s", f"--keys={mesh.keys}")
+    server.ctl("namespace", "set", "visits", "--retain=1s", "--yes", f"--keys={mesh.keys}")
     eventually(lambda: server.http("GET", RECORDS + "visits").json()["records"] == [], "the expiry")
     server.ctl("erase", "guests", "ann", "--yes", "--wait=60", "--known-only", f"--keys={mesh.keys}")
     with case.subTest("the erased scope"):

@@ -52,8 +52,8 @@ def test_every_duration_has_the_shared_type(tree):
 def test_consent_is_spelt_confirm(tree):
     confirming = having(tree, "confirm")
     assert [command for command, option in confirming.items() if option["valueName"] != "name"] == []
-    # These three were released with --yes. Elsewhere it would be a weaker consent than the name.
-    assert having(tree, "yes").keys() == {"erase", "restore", "ticket cancel"} <= confirming.keys()
+    # The root command takes --yes, and would hide a flag of that name.
+    assert having(tree, "yes") == {}
 
 
 def test_every_site_option_offers_all_sites_or_refuses_them(tree, meshctl):
@@ -102,8 +102,9 @@ def test_the_first_screen_of_help_has_ten_commands(meshctl):
         ("token delete till", "did you mean 'meshctl token revoke'?"),
         ("rollback web", "did you mean 'meshctl content rollback'?"),
         ("token xyzzy", "see 'meshctl help token'"),
-        ("namespace drop menu --yes", "did you mean --confirm?"),
-        ("seeds set localhost:1 --yes", "unknown option '--yes'. See"),
+        ("namespace drop menu -y", "did you mean --yes?"),
+        ("seeds set localhost:1 --force", "did you mean --yes?"),
+        ("seeds set localhost:1 --json", "unknown option '--json'. See"),
         ("status --json", "did you mean --output?"),
         ("erasures --wait 1.5h", "expected a duration"),
         ("ticket cancel --older-than 36h", "a whole number of days"),
@@ -168,9 +169,11 @@ def test_a_malformed_ttl_or_wait_keeps_its_exit_code(meshctl):
 
 def test_reports_print_names_and_json(server, meshctl):
     server.ctl("index", "create", "menu", "name")
-    # These were released with JSON for every format but the tables.
-    assert json.loads(meshctl("index list -o name").stdout)["indexes"][0]["namespace"] == "menu"
-    assert json.loads(meshctl("statement list -o name").stdout)["statements"] == []
+    assert meshctl("index list -o name").stdout == "menu\n"
+    assert json.loads(meshctl("index list -o ndjson").stdout)["namespace"] == "menu"
+    server.ctl("statement", "create", "one", "SELECT 1")
+    assert meshctl("statement list -o name").stdout == "one\n"
+    # Rows have no names, so they are JSON in every format but the tables.
     assert json.loads(server.ctl("sql", "SELECT 'a', count(*) FROM menu", "-o", "name").stdout)["rows"][0][0] == "a"
     assert meshctl("context list -o name").stdout == "local\n"
     assert meshctl("content prune -o json").stdout == meshctl("content prune --json").stdout == '{"channels":[]}\n'
@@ -190,7 +193,9 @@ def test_the_centre_lists_all_sites_and_warns_if_none_is_given(centre):
     (centre.sandbox.path / "stock.csv").write_text("sku,left\nsoup,1\ntea,2\n")
     centre.ctl("import", "stock", "stock.csv", "--key=sku", "--site=york")
     eventually(lambda: "site" in centre.attempt("query", "stock").stderr, "a warning")
-    assert "site" in centre.ctl("import", "stock", "stock.csv", "--key=sku").stderr
+    refused = centre.attempt("import", "stock", "stock.csv", "--key=sku")
+    assert refused.returncode != 0 and "no site was given" in refused.stderr
+    centre.ctl("import", "stock", "stock.csv", "--key=sku", "--site=hq")
     rows = centre.ctl("list", "stock", "--site=*", "--limit=3").stdout.splitlines()
     assert [row.split()[:2] for row in rows] == [["SITE", "KEY"], ["hq", "soup"], ["hq", "tea"], ["york", "soup"]]
     assert set(centre.attempt("peers", "--site=*", "-o", "name").stdout.split()) == {"centre", "a"}

@@ -154,7 +154,8 @@ def test_a_schema_is_set_tried_enforced_and_removed(sandbox, centre):
     assert centre.put("menu/a", "450").status == 422
     assert centre.put(*sale).status == 201
     assert "2 of 2 records" in refusal(schema(strict, "--try"), ExitCode.DEGRADED)
-    assert schema(strict).returncode == ExitCode.SUCCESS
+    assert "2 of 2 records" in refusal(schema(strict))
+    assert schema(strict, "--yes").returncode == ExitCode.SUCCESS
     # A retry gets the first response, although the value no longer fits.
     assert centre.put(*sale).status == 201
     assert schema(loose).returncode == ExitCode.SUCCESS

@@ -103,7 +103,7 @@ def test_release_numbers_rise_through_rollbacks_and_a_key_rotation(sandbox, mesh
     shutil.copytree(mesh.keys, sandbox.path / "other", ignore=shutil.ignore_patterns("publish-*", "charter-*"))
     (sandbox.path / "web/index.html").write_text("three")
     assert "must" in refusal(centre.attempt("content", "publish", "web", "web", "--keys=other"))
-    assert centre.ctl("content", "rotate", "web", "--keys=keys").stdout == "web epoch 2\n"
+    assert centre.ctl("content", "rotate", "web", "--yes", "--keys=keys").stdout == "web epoch 2\n"
     assert publish_page(centre, b"three", at=[centre]) == "web 2.2\n"
     centre.kill()
     centre.start()

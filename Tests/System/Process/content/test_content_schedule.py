@@ -87,7 +87,7 @@ class ContentSchedule(unittest.TestCase):
         self.schedule()
         self.page.write_text("corrected")
         for command in (["publish", "web", "web", "--keys=keys"], ["rollback", "web"]):
-            refused = self.at_terminal(*command)
+            refused = self.at_terminal(*command, typed=b"no\n")
             self.assertEqual(refused.returncode, ExitCode.ERROR, refused.stdout)
             for word in ("1.4", self.soon, "--keep-scheduled", "--cancel-scheduled"):
                 self.assertIn(word, refused.stderr)
@@ -97,11 +97,12 @@ class ContentSchedule(unittest.TestCase):
         )
         self.wait_for("corrected")
 
-    def test_a_script_still_cancels_it_and_is_warned(self):
+    def test_a_script_cancels_it_only_with_consent(self):
         self.schedule()
-        done = self.publish("corrected")
+        self.assertEqual(self.publish("corrected", check=False).returncode, ExitCode.ERROR)
+        done = self.publish("corrected", "--yes")
         self.assertEqual(done.stdout, "web 1.6\n")
-        self.assertRegex(done.stderr, f"warning: .*1.4.*{self.soon}")
+        self.assertRegex(done.stderr, f"risk: .*1.4.*{self.soon}")
         self.wait_for("corrected")
         self.assertEqual(self.releases()["1.4"]["STATE"], "replaced")
         self.assertRegex(self.status().stdout, "1.4 .*will not activate")
@@ -134,7 +135,7 @@ class ContentSchedule(unittest.TestCase):
 
     def test_rollback_does_not_serve_a_release_before_its_time(self):
         self.schedule()
-        self.publish("corrected")
+        self.publish("corrected", "--cancel-scheduled")
         self.wait_for("corrected")
         self.centre.ctl("content", "rollback", "web")
         eventually(lambda: self.centre.http("GET", "/content/web/").body != b"corrected", "the rollback")
@@ -158,8 +159,6 @@ class ContentSchedule(unittest.TestCase):
         shop.start(f"--mesh-seeds={self.centre.address}")
         self.wait_for("today", shop)
         flags = ["--stage=site:pilto", "--stage=1%", "--hold=0"]
-        refused = self.at_terminal("publish", "web", "web", "--keys=keys", *flags, typed=b"no\n")
-        self.assertEqual((refused.returncode, set(self.releases())), (ExitCode.ERROR, {"1.2"}), refused.stderr)
         done = self.publish("staged", *flags)
         self.assertEqual(done.stdout, "web 1.4\n")
         self.assertIn("stage 2 of 3: site:s1 (for 1%)", done.stderr)
@@ -171,8 +170,8 @@ class ContentSchedule(unittest.TestCase):
         self.assertNotIn("comes after", self.publish("whole", "--stage=100%", "--dry-run").stderr)
         swapped = ["--stage=all", "--stage=10%"]
         self.assertIn("warning: 10% comes after all", self.publish("swapped", *swapped, "--dry-run").stderr)
-        refused = self.at_terminal("publish", "web", "web", "--keys=keys", *swapped, typed=b"no\n")
-        self.assertEqual(refused.returncode, ExitCode.ERROR, refused.stderr)
+        unasked = self.at_terminal("publish", "web", "web", "--keys=keys", *swapped, typed=b"no\n")
+        self.assertEqual(unasked.returncode, ExitCode.SUCCESS, unasked.stderr)
 
     def test_bad_times_and_stages_are_refused(self):
         for flags, word in (

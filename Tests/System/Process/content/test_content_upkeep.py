@@ -126,7 +126,7 @@ class Publishing(Content):
         self.assertEqual(self.channel(self.centre)["releases"], [])
         self.assertEqual(self.try_publish().stdout, "web 1.2\n")
 
-    def test_an_empty_release_needs_confirmation_at_a_terminal(self):
+    def test_an_empty_release_needs_consent(self):
         self.publish({"index.html": b"menu"})
         self.write({".DS_Store": b"litter"})
 
@@ -140,12 +140,12 @@ class Publishing(Content):
             place = {"cwd": self.sandbox.path, "env": self.sandbox.env}
             return subprocess.run(command, stdin=terminal, capture_output=True, timeout=60, **place).stdout
 
-        self.assertEqual((answer(b"no\n"), answer(b"web\n")), (b"", b"web 1.4\n"))
+        self.assertEqual((answer(b"no\n"), answer(b"yes\n")), (b"", b"web 1.4\n"))
         script = self.try_publish("--message=from a script")
-        self.assertEqual(script.stdout, "web 1.6\n")
-        self.assertRegex(script.stderr, "warning: .*no files.*--allow-empty")
+        self.assertEqual((script.returncode, script.stdout), (ExitCode.ERROR, ""))
+        self.assertRegex(script.stderr, "(?s)risk: .*no files.*--yes")
         silenced = self.try_publish("--allow-empty", "--message=on purpose")
-        self.assertEqual((silenced.stdout, "warning" in silenced.stderr), ("web 1.8\n", False))
+        self.assertEqual((silenced.stdout, "risk" in silenced.stderr), ("web 1.6\n", False))
 
 
 class Damage(Content):

@@ -188,9 +188,10 @@ def test_revoking_the_connected_or_last_server_warns_and_needs_its_name(centre, 
     centre.wait_for_states("two", "revoked")
 
 
-def test_a_script_replaces_only_a_fully_named_edge_server_unconfirmed(centre, one):
-    for name, code in ("one", ExitCode.ERROR), ("hq/centre", ExitCode.ERROR), ("s1/one", ExitCode.SUCCESS):
-        assert centre.ctl("replace", name, "--out=new.ticket", check=False).returncode == code, name
+def test_a_script_replaces_a_server_only_with_consent(centre, one):
+    for name in ("one", "hq/centre", "s1/one"):
+        assert "--yes" in refusal(centre.attempt("replace", name, "--out=new.ticket")), name
+    centre.ctl("replace", "s1/one", "--out=new.ticket", "--yes")
     assert "the last server of s1" in centre.ctl("revoke", "one", "--dry-run").stderr
 
 

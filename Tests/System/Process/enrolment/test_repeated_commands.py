@@ -83,7 +83,7 @@ def test_publishing_the_same_files_keeps_the_release_and_its_rollback(centre):
     centre.ctl("content", "rollback", "web")
     centre.wait_for_body("/content/web/", b"good")
     assert centre.publish({}) == "web 1.8\n"
-    centre.ctl("content", "rotate", "web")
+    centre.ctl("content", "rotate", "web", "--yes")
     assert centre.publish({}) == "web 2.2\n"
 
 

@@ -216,7 +216,7 @@ class TestErasingKeys:
         fleet.namespace("notes", audience="site")
         fleet.namespace("shared")
         put(fleet.shop, "notes/carol", "at the shop")
-        put(fleet.centre, "notes/carol", "at the centre")
+        put(fleet.centre, "notes/carol?site=hq", "at the centre")
         eventually(lambda: status(fleet.centre, "notes/carol?site=s1") == FOUND, "the shop's note")
 
     @pytest.fixture
@@ -233,7 +233,7 @@ class TestErasingKeys:
         assert "no match on this server: typo" in preview.stderr
 
     REFUSALS = {
-        "no confirmation": (["notes", "carol"], ExitCode.USAGE, "give --yes"),
+        "no confirmation": (["notes", "carol"], ExitCode.ERROR, "add --yes"),
         "no selection": (["notes", "--yes"], ExitCode.USAGE, "either keys or --prefix"),
         "an empty prefix": (["notes", "--prefix", "", "--yes"], ExitCode.USAGE, "the prefix is empty"),
         "a long prefix": (["notes", "--prefix", "x" * 513, "--yes"], ExitCode.ERROR, "1 to 512 bytes"),

@@ -59,7 +59,7 @@ class UnknownServers(unittest.TestCase):
         self.assertFalse(find_bytes(self.shop.data, ["alice@"]))
 
     def test_it_can_be_replaced_and_revoked(self):
-        self.centre.ctl("replace", "shop1/a", "--out=new.ticket")
+        self.centre.ctl("replace", "shop1/a", "--out=new.ticket", "--yes")
         old, _ = self.centre.ctl("ticket", "list", "--unused", "--output=name").stdout.split()
         self.assertIn(f"one of its tickets: {old}", self.centre.ctl("revoke", "a", "--confirm=a", check=False).stderr)
         self.centre.ctl("revoke", old, "--dry-run")

@@ -137,7 +137,7 @@ class OneServer(FileTest):
         self.put(server, "c", body, status=422)
         self.put(server, "c", b"small")
         self.assertEqual(stored_chunks(server, "receipts"), 6)
-        server.ctl("namespace", "set", "receipts", "--retain=1s", f"--keys={self.mesh.keys}")
+        server.ctl("namespace", "set", "receipts", "--retain=1s", "--yes", f"--keys={self.mesh.keys}")
         self.wait_for_chunks(server, 0)
 
     def test_limits(self):

@@ -98,10 +98,10 @@ class Changes(Operators):
 
         partial = self.one.ctl("namespace", "set", "orders", "--ack=central", check=False)
         self.assertRegex(partial.stderr, "conflicting policies.*retain 1s.*retain forever")
-        self.one.ctl("namespace", "set", "orders", "--ack=central", "--retain=1s")
+        self.one.ctl("namespace", "set", "orders", "--ack=central", "--retain=1s", "--yes")
         eventually(lambda: keys(self.one, "orders", None) == [], "purging to resume")
         eventually(lambda: "the seeds" in issues(self.one).get("change_conflict", ""), "the other conflict")
-        self.one.ctl("seeds", "set", self.two.address)
+        self.one.ctl("seeds", "set", self.two.address, "--yes")
         eventually(lambda: "change_conflict" not in issues(self.one) | issues(self.two), "the conflicts to end")
 
     def test_fleet_apply_settles_every_kind_of_conflict(self):
@@ -127,6 +127,7 @@ class Rotations(Operators):
         command = [self.sandbox.programs / "meshctl", "keys", "rotate", "enrol", "--keys=copy", "--data", self.one.data]
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.DEVNULL, "stderr": subprocess.PIPE}
         with subprocess.Popen(command, cwd=self.sandbox.path, env=self.sandbox.env, text=True, **pipes) as loser:
+            self.assertIn("risk:", loser.stderr.readline())
             self.assertEqual(loser.stderr.read(11), "type 'test'")
             self.one.ctl("keys", "rotate", "revoke", "--confirm=test")
             self.assertIn("another rotation came first", loser.communicate("test\n", timeout=120)[1])

@@ -111,7 +111,7 @@ class Groups(Fleet):
         self.groups_become({"s1": (True, "applied"), "s2": (True, "applied")})
         self.assertIn(b"from-shop", shop.admin("POST", "/v1/sql", {"sql": "select * from offers"}).body)
 
-        self.centre.ctl("group", "remove", "north", "s1", "s2")
+        self.centre.ctl("group", "remove", "north", "s1", "s2", "--yes")
         self.groups_become({"s1": (False, "applied"), "s2": (False, "applied")})
         self.put(self.centre, "offers/after-removal")
         self.publish("summer")
@@ -158,7 +158,7 @@ class Groups(Fleet):
         self.receives(till, "offers/first")
         gateway.stop()
         till.stop()
-        self.centre.ctl("group", "remove", "north", "s1")
+        self.centre.ctl("group", "remove", "north", "s1", "--yes")
         self.put(self.centre, "offers/after-removal")
         self.groups_become({"s1": (False, "pending")})
         self.assertEqual(self.centre.ctl("group", "list", check=False).returncode, ExitCode.DEGRADED)
@@ -193,7 +193,7 @@ class Groups(Fleet):
 
         gateway.stop()
         till.stop()
-        self.centre.ctl("replace", "s1/a", "--out=new.ticket")
+        self.centre.ctl("replace", "s1/a", "--out=new.ticket", "--yes")
         new = Server(self.sandbox, "new")
         new.ctl("join", "new.ticket", f"--data={new.data}")
         new.start()
@@ -219,7 +219,7 @@ class Groups(Fleet):
         self.assertEqual(self.centre.admin("GET", "/v1/fleet-changes").json()["changes"], [])
 
         self.centre.ctl("group", "add", "north", "s1")
-        self.centre.ctl("group", "remove", "north", "s1")
+        self.centre.ctl("group", "remove", "north", "s1", "--yes")
         self.groups_become({"s1": (False, "applied")})
         addition = bytes.fromhex(self.centre.admin("GET", "/v1/fleet-changes").json()["changes"][0])
         self.assertEqual(shop.admin("POST", "/v1/fleet-changes", addition).status, 200)
@@ -236,7 +236,7 @@ class Groups(Fleet):
         self.centre.ctl("group", "add", "south", "s1", "--force")
         self.centre.stop()
         shop.start()
-        shop.ctl("group", "remove", "north", "s1", "--keys=copy")
+        shop.ctl("group", "remove", "north", "s1", "--keys=copy", "--yes")
         self.centre.start()
 
         def converged():
@@ -280,7 +280,7 @@ class Seeds(Fleet):
         self.assertEqual(self.seeds(shop), {old, typo, local})
         self.assertEqual(self.seeds(self.centre), set())
 
-        self.centre.ctl("seeds", "set", new)
+        self.centre.ctl("seeds", "set", new, "--yes")
         eventually(lambda: self.seeds(shop) == {old, new, local}, "the corrected seed")
         self.centre.stop()
         self.centre.address = new
@@ -294,12 +294,12 @@ class Seeds(Fleet):
         self.assertEqual(self.centre.ctl("status").returncode, ExitCode.SUCCESS)
 
         shop.stop()
-        self.assertIn(f"{new}, {old}", self.centre.ctl("replace", "s1/a", "--out=new.ticket").stdout)
+        self.assertIn(f"{new}, {old}", self.centre.ctl("replace", "s1/a", "--out=new.ticket", "--yes").stdout)
 
     def test_an_encrypted_server_fetches_its_key_from_the_new_address(self):
         shop = self.edge("a", "s1", join=["--sealed"])
         new = f"127.0.0.1:{free_port()}"
-        self.centre.ctl("seeds", "set", new)
+        self.centre.ctl("seeds", "set", new, "--yes")
         self.seeds_become({"a": "unreached"})
         shop.stop()
         self.centre.stop()

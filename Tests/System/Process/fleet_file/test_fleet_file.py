@@ -113,7 +113,7 @@ def test_a_mesh_of_single_commands_is_exported_to_staging(sandbox, mesh, centre)
         "index create menu variants[].size:number --text=name --trigrams --locale=sv",
         "index create dropped name",
         "namespace schema menu schema.json",
-        "namespace set menu --ack=site:2 --retain=36h",
+        "namespace set menu --ack=site:2 --retain=36h --yes",
         "namespace retire retired --confirm=retired",
         "namespace drop dropped --confirm=dropped",
         "token create --site=007 --allow=menu:r --out=till",
@@ -140,7 +140,7 @@ def test_a_mesh_of_single_commands_is_exported_to_staging(sandbox, mesh, centre)
 
 def test_a_file_without_seeds_gives_new_shops_those_of_the_mesh(sandbox, centre):
     def add(site):
-        return fleet(centre, "apply", json.dumps({"sites": {site: {"servers": ["a"]}}})).stderr
+        return fleet(centre, "apply", json.dumps({"sites": {site: {"servers": ["a"]}}}), "--confirm=test").stderr
 
     assert "no 'seeds'" in add("alone")
     centre.ctl("ticket", "create", "--site=old", "--node=a", "--seed=127.0.0.1:1", "--out=ticket")
@@ -230,9 +230,12 @@ def test_removals_and_risks_need_consent(sandbox, centre):
 
     less = re.sub(r"(?m)^ +(orders|schema|cheap):.*\n|, groups: \[north\]", "", text)
     less = less.replace('"cents:number"', "ean").replace("mesh.metered: true", "content.keep: 3")
-    assert "skipped 5 removals" in fleet(centre, "apply", less).stderr
+    assert "not confirmed" in fleet(centre, "apply", less, status=ExitCode.ERROR).stderr
+    assert "skipped 5 removals" in fleet(centre, "apply", less, "--confirm=test").stderr
     assert "not confirmed" in fleet(centre, "apply", less, "--prune", status=ExitCode.ERROR).stderr
-    assert fleet(centre, "diff", less, status=ExitCode.DEGRADED).stdout.splitlines() == [
+    plan = fleet(centre, "diff", less, status=ExitCode.DEGRADED).stdout.splitlines()
+    assert [line[0] for line in plan[1::2]] == ["!"] * 5
+    assert plan[::2] == [
         "- statement cheap",
         "- schema menu",
         "- index menu: cents:number",
@@ -343,8 +346,8 @@ def test_index_commands_name_the_fields_that_they_remove(sandbox, mesh, centre):
         os.write(keyboard, b"no\n")
         command = [sandbox.programs / "meshctl", "index", "create", "menu", "ean", f"--data={centre.data}"]
         assert b"not confirmed" in subprocess.run(command, stdin=terminal, capture_output=True).stderr
-    assert "removes price:number, name (full text) from" in centre.ctl("index", "create", "menu", "ean").stderr
-    assert "with ean" in centre.ctl("index", "remove", "menu").stderr
+    assert "removes price:number, name (full text) from" in centre.ctl("index", "create", "menu", "ean", "--yes").stderr
+    assert "removes ean from" in centre.ctl("index", "remove", "menu", "--yes").stderr
 
 
 @pytest.mark.release

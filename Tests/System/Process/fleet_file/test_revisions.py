@@ -67,7 +67,7 @@ def test_a_revert_removes_what_the_file_made_and_nothing_else(mesh, centre):
     fleet(centre, "diff", before)
 
 
-def test_an_old_file_asks_at_a_terminal_and_warns_in_a_script(sandbox, centre):
+def test_an_old_file_asks_at_a_terminal_and_is_refused_in_a_script(sandbox, centre):
     seeds = [centre.address, "127.0.0.1:1"]
     fleet(centre, "apply", file(seeds=seeds, namespaces={"orders": LOG | {"ack": "site:2"}}))
     old = file(seeds=seeds[:1], namespaces={"orders": LOG})
@@ -79,7 +79,7 @@ def test_an_old_file_asks_at_a_terminal_and_warns_in_a_script(sandbox, centre):
         asked = subprocess.run(command, stdin=terminal, capture_output=True, text=True, cwd=sandbox.path)
     assert "last applied by" in asked.stderr
     assert "not confirmed; nothing was done" in asked.stderr
-    assert fleet(centre, "apply", old).stderr.count("warning: not confirmed") == 2
+    assert "the plan has 2 risks" in fleet(centre, "apply", old, status=ExitCode.ERROR).stderr
 
 
 def test_another_key_directory_issues_no_second_ticket(sandbox, mesh, centre):
@@ -122,8 +122,8 @@ def test_a_revision_may_be_larger_than_a_declaration(centre):
 
 def test_the_plan_names_a_site_that_differs_only_in_case(centre):
     fleet(centre, "apply", file({"hull": {"servers": ["a"]}}))
-    plan = fleet(centre, "diff", file({"Hull": {"servers": ["a"]}}), status=ExitCode.DEGRADED).stdout
-    assert "! the site 'Hull' differs from 'hull'" in plan
+    plan = fleet(centre, "diff", file({"Hull": {"servers": ["a"]}}), status=ExitCode.DEGRADED)
+    assert "warning: the site 'Hull' differs from 'hull'" in plan.stderr
 
 
 def test_a_difference_that_no_step_removes_is_named_at_every_run(centre):
@@ -164,4 +164,4 @@ def test_a_refusal_shows_the_form_of_confirm_and_the_plan_a_tokens_grants(centre
     bare = plan["plan"].removeprefix("plan:")
     assert "such as plan:" in fleet(centre, "apply", text, f"--confirm={bare}", status=ExitCode.ERROR).stderr
     assert fleet(centre, "apply", text).stdout == "+ token hq/till: allows *:r\n"
-    assert "such as plan:" in fleet(centre, "apply", file(), "--prune", status=ExitCode.ERROR).stderr
+    assert "add --yes" in fleet(centre, "apply", file(), "--prune", status=ExitCode.ERROR).stderr

@@ -78,7 +78,7 @@ class Content(Case):
         self.wait_for(self.centre, "check --fleet", ExitCode.SUCCESS)
         self.wait_for(self.centre, "content status", ExitCode.SUCCESS, "ready")
         shop.stop()
-        self.publish("new")
+        self.publish("new", "--cancel-scheduled")
         unknown = "what it serves now is unknown; it last reported 1.2"
         self.wait_for(self.centre, "content status", ExitCode.DEGRADED, unknown)
         self.assertEqual(peers(self.centre)["s1/a"]["content"], "0/1")

@@ -63,7 +63,7 @@ class Groups(Site):
         (self.sandbox.path / "web" / asset).write_text(secret)
         self.publish("for the north", "--to=group:north")
         eventually(lambda: page(shop, asset) == secret, "the group's release")
-        self.centre.ctl("group", "remove", "north", "s1", "--keys=keys")
+        self.centre.ctl("group", "remove", "north", "s1", "--yes", "--keys=keys")
         eventually(lambda: page(shop) == "for all", "the site's own release")
         self.assertEqual(page(shop, asset), 404)
         for server, command in ((self.centre, "check --fleet"), (self.centre, "content status"), (shop, "check")):

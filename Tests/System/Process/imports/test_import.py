@@ -146,6 +146,10 @@ class ImportFormats(ImportCase):
                 for encoding in encodings:
                     self.assertEqual(self.column(content, "name", "--encoding", encoding), ["Tea", text])
 
+    def test_utf8_is_refused_under_the_name_of_a_code_page(self):
+        result = run_import(namespace(), save(MENU.encode()), "--encoding=windows-1250", "--batch=1", check=False)
+        self.assert_fails(result, "reads as UTF-8", "0 rows were written")
+
     def test_unicode_without_a_mark_is_named_and_a_mark_overrides_the_name(self):
         for codec, encoding in (("utf-16-le", "utf16le"), ("utf-16-be", "utf16be"), ("utf-8-sig", "latin1")):
             self.assertEqual(self.load(MENU.encode(codec), "--encoding", encoding), MENU_RECORDS)
@@ -337,7 +341,7 @@ class ImportWrites(ImportCase):
         name, copy = namespace("counter"), namespace("counter")
         file = save("sku,value\n001,5\n002,7\n003,0\n001,40\n")
         for flags in ([], ["--batch=1"]):
-            run_import(name, file, *flags)
+            run_import(name, file, *flags, "--yes")
             self.assertEqual(counters(name), {"001": 40, "002": 7, "003": 0})
             server.ctl("increment", name, "002", "1")
         run_import(copy, save(server.ctl("export", name).stdout), key="key")

@@ -137,7 +137,7 @@ class ImportDryRun(unittest.TestCase):
                 at, batch = generator.randrange(1, 12), generator.choice((1, 4, 500))
                 rows[at] = spoil(rows[at], rows[0])
                 with self.subTest(fault, merge=merge, at=at, batch=batch):
-                    result = self.both(name, ndjson(rows), f"--batch={batch}")
+                    result = self.both(name, ndjson(rows), f"--batch={batch}", "--yes")
                     code = ExitCode.ERROR if merge in refusing else ExitCode.SUCCESS
                     self.assertEqual(result.returncode, code, result.stderr)
                     self.assertEqual(f"meshctl: rows:{at + 1}: " in result.stderr, merge in refusing, result.stderr)
@@ -199,7 +199,7 @@ class ImportDryRun(unittest.TestCase):
         mesh.namespace(server, "stock", "counter", "site")
         text = "sku,value\na,12\nb,1\na,30\n"
         self.assertRegex(run_import("stock", text, "--dry-run").stdout, "Site +the server's own")
-        self.assertIn("rows:4: key 'a'", self.both("stock", text).stderr)
+        self.assertIn("rows:4: key 'a'", self.both("stock", text, "--yes").stderr)
 
     def test_without_a_server_or_a_write_grant_it_says_what_is_unchecked(self):
         name = namespace(schema=True)

@@ -129,15 +129,15 @@ class Shopify(unittest.TestCase):
             {"ring/Gold": ["001", 9, "4006381333931"], "cap/Red/S": ["", 5, ""], "cap/Red/M": ["", 5.5, ""]},
         )
 
-    def test_a_row_that_replaces_a_fuller_one_is_confirmed_at_a_terminal_and_reported_in_a_script(self):
+    def test_a_row_that_replaces_a_fuller_one_needs_consent(self):
         keyboard, terminal = pty.openpty()
         self.addCleanup(os.close, keyboard)
         self.addCleanup(os.close, terminal)
-        for answer, keys in (("no", []), ("{}", ["cap", "ring"]), (None, ["cap", "ring"])):
+        for answer, keys in (("no", []), ("yes", ["cap", "ring"]), (None, [])):
             with self.subTest(answer):
                 name = namespace()
                 if answer:
-                    os.write(keyboard, f"{answer.format(name)}\n".encode())
+                    os.write(keyboard, f"{answer}\n".encode())
                 stdin = terminal if answer else subprocess.DEVNULL
                 code, errors = run_import(name, "export.csv", "--key=Handle", stdin=stdin)
                 self.assertEqual((code, list(records(name))), (ExitCode.SUCCESS if keys else ExitCode.ERROR, keys))

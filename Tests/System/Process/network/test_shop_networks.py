@@ -231,7 +231,7 @@ class CentralSeeds(Shop):
 
     def test_a_revocation_after_the_change_also_ends_the_dialling(self):
         public = f"127.0.0.1:{free_port()}"
-        self.second.ctl("seeds", "set", public)
+        self.second.ctl("seeds", "set", public, "--yes")
         self.seeds_become({self.centre.address, public})
         self.centre.stop()
         self.second.ctl("revoke", "hq/centre", "--confirm=centre", "--erase")

@@ -48,7 +48,7 @@ class QueryCase(unittest.TestCase):
             self.index(*index)
 
     def index(self, *words):
-        return self.server.ctl("index", "create", self.name, *words).stderr
+        return self.server.ctl("index", "create", self.name, *words, "--yes").stderr
 
     def ask(self, query, server=None):
         """Send URL parameters or a JSON query, and wait for the index."""

@@ -95,5 +95,5 @@ def test_a_grant_for_a_statement_allows_only_that_statement(server):
     assert b"wages" not in server.get("/v1/statements", board).body
     assert server.post("/v1/sql", {"sql": "SELECT 1"}, board).status == 403
     assert server.put("/v1/statements/mine", {"sql": "SELECT key FROM wages"}).status == 403
-    server.ctl("statement", "remove", "cheap")
+    server.ctl("statement", "remove", "cheap", "--yes")
     refusal(server.attempt("statement", "run", "cheap", "most=1"), ExitCode.NOT_FOUND)

@@ -139,7 +139,7 @@ class TestTheWritesOfARevokedServer:
 
     def test_the_neighbour_mentions_them_when_it_leaves(self, centre, neighbour):
         wait_for_incident(centre)
-        assert "keeps the records of discarded-" in neighbour.ctl("leave").stderr
+        assert "keeps the records of discarded-" in neighbour.ctl("leave", "--yes").stderr
 
 
 def branch(name):
@@ -208,7 +208,7 @@ class TestTheWritesThatAForkHides:
         eventually(lambda: values(shop, "notes") == without("key-00", self.LATEST), "the import")
 
     def test_the_site_stays_troubled_after_its_server_leaves(self, centre, shop, erasure):
-        shop.ctl("leave")
+        shop.ctl("leave", "--yes")
         eventually(lambda: re.search(r"s1 +Fault +0/0", centre.ctl("sites", check=False).stdout), "the closed site")
 
 

@@ -20,7 +20,7 @@ class OneServer(unittest.TestCase):
 
     def change(self, name, merge, audience="all", writers="any"):
         policy = (f"--audience={audience}", f"--writers={writers}", f"--merge={merge}")
-        return self.server.ctl("namespace", "create", name, "--keys=keys", "--change", *policy, check=False)
+        return self.server.ctl("namespace", "create", name, "--keys=keys", "--change", "--yes", *policy, check=False)
 
     def test_a_write_for_one_site_to_a_shared_namespace_is_refused(self):
         self.server.ctl("put", "menu", "soup", "450")
@@ -136,7 +136,9 @@ class AfterAPartition(unittest.TestCase):
         self.shops[0].stop()
         eventually(lambda: self.centre.ctl("peers", "--state=away", check=False).stdout.count("shop0"), "the outage")
         policy = ("--audience=site", "--writers=any", "--merge=register")
-        result = self.centre.ctl("namespace", "create", "empty", "--keys=keys", "--change", *policy, check=False)
+        result = self.centre.ctl(
+            "namespace", "create", "empty", "--keys=keys", "--change", "--yes", *policy, check=False
+        )
         self.assertNotEqual(result.returncode, ExitCode.SUCCESS)
         self.assertIn("site s0 is unreachable", result.stderr.splitlines()[-1])
         preview = self.centre.ctl("namespace", "set", "empty", *policy, "--dry-run", check=False)

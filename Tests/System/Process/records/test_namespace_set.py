@@ -48,15 +48,16 @@ class NamespaceSet(unittest.TestCase):
         self.namespace("create", "kept", *ORDERS, "--ack=site:2", "--retain=400d")
         self.namespace("create", "kept", *ORDERS, "--change", "--retain=500d")
         self.assertEqual(self.options("kept"), ("site", "site:2", "500d"))
-        self.namespace("create", "kept", "--change", "--ack=local")
+        self.namespace("create", "kept", "--change", "--ack=local", "--yes")
         self.assertEqual(self.options("kept"), ("site", "local", "500d"))
 
     def test_set_changes_only_what_is_given(self):
         self.namespace("create", "one", *ORDERS, "--ack=site:2", "--retain=400d")
-        self.assertIn("ack site:2, retain 90d (was 400d)", self.namespace("set", "one", "--retain=90d").stderr)
+        changed = self.namespace("set", "one", "--retain=90d", "--yes")
+        self.assertIn("ack site:2, retain 90d (was 400d)", changed.stderr)
         self.namespace("set", "one", "--writers=any")
         self.assertEqual(self.options("one"), ("any", "site:2", "90d"))
-        self.namespace("set", "one", "--ack=local", "--retain=forever")
+        self.namespace("set", "one", "--ack=local", "--retain=forever", "--yes")
         self.assertEqual(self.options("one"), ("any", "local", None))
         self.assertIn("nothing was signed", self.namespace("set", "one", "--ack=local").stderr)
 
@@ -99,7 +100,7 @@ class NamespaceSet(unittest.TestCase):
         self.assertEqual(self.at_terminal("no", "set", "orders", "--retain=500d").returncode, ExitCode.SUCCESS)
         self.assertEqual(self.at_terminal("orders", "set", "orders", "--retain=9d").returncode, ExitCode.SUCCESS)
         self.assertEqual(self.options("orders")[2], "9d")
-        self.assertIn(": 3 of 3 now", self.namespace("set", "orders", "--retain=1s").stderr)
+        self.assertIn(": 3 of 3 now", self.namespace("set", "orders", "--retain=1s", "--yes").stderr)
         self.wait_for_orders([], self.centre)
 
     def wait_for_orders(self, expected, server):
@@ -116,5 +117,5 @@ class NamespaceSet(unittest.TestCase):
         put_all(self.centre, "private", ["a"])
         self.centre.ctl("token", "create", "--name=policies", "--allow=_mesh:w", "--out=token")
         remote = (f"--url=http://127.0.0.1:{self.centre.http_port}", "--token-file=token")
-        self.assertIn("cannot count them", self.namespace("set", "private", "--retain=9d", *remote).stderr)
+        self.assertIn("cannot count them", self.namespace("set", "private", "--retain=9d", "--yes", *remote).stderr)
         self.assertEqual(self.options("private")[2], "9d")

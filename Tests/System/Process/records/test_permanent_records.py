@@ -168,7 +168,7 @@ class Limits(Fleet):
         self.mesh.namespace(self.centre, "old", "register", "site")
         self.mesh.namespace(self.centre, "guests", "register", "group:north", "central")
         self.centre.ctl("group", "add", "north", "s1", self.keys)
-        put(self.centre, "orders/alice")
+        put(self.centre, "orders/alice?site=hq")
         token = self.token(self.centre, "pos")
         eventually(lambda: get(shop, "guests") == 200, "the group")
         backup = self.sandbox.path / "centre.backup"
@@ -186,7 +186,7 @@ class Limits(Fleet):
         self.centre.ctl("token", "revoke", "pos")
         self.drop("old")
         self.centre.ctl("erase", "orders", "alice", "--yes", self.keys)
-        self.centre.ctl("group", "remove", "north", "s1", self.keys)
+        self.centre.ctl("group", "remove", "north", "s1", self.keys, "--yes")
         eventually(lambda: all(removals()), "the removals")
 
         self.restore(backup)
@@ -208,7 +208,7 @@ class Erasure(Fleet):
         put(self.centre, "guests/alice-key", "alice-value")
         for server in (shop, stolen):
             eventually(lambda server=server: get(server, "guests/alice-key") == 200, "the record")
-        self.centre.ctl("group", "remove", "north", "s1", "s2", self.keys)
+        self.centre.ctl("group", "remove", "north", "s1", "s2", self.keys, "--yes")
         eventually(lambda: get(shop, "guests/alice-key") == 403, "the removal")
         shop.stop()
         self.revoke(stolen, "s2", self.centre)
@@ -252,7 +252,7 @@ class Erasure(Fleet):
 
     def test_and_token_revocation_survive_a_restore_of_the_only_centre(self):
         shop, closed = self.server("a", "s1"), self.server("b", "s2")
-        put(self.centre, "orders/alice-key", "alice-value")
+        put(self.centre, "orders/alice-key?site=hq", "alice-value")
         put(closed, "orders/carol-key", "carol-value")
         put(closed, "orders/kept")
         for path in ("orders/carol-key?site=s2", "orders/kept?site=s2"):

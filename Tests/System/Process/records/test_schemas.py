@@ -35,7 +35,8 @@ class Schemas(unittest.TestCase):
         self.assertIn(reason, response.json()["detail"])
 
     def test_schema_generated_by_pydantic(self):
-        self.server.ctl("namespace", "schema", "values", TOP / "Tests/Compatibility/Schemas/order.schema.json")
+        schema = TOP / "Tests/Compatibility/Schemas/order.schema.json"
+        self.server.ctl("namespace", "schema", "values", schema, "--yes")
         line = {"sku": "AB-17", "quantity": 2, "price": "12.50", "size": None}
         order = {"id": "1", "placed": "today", "lines": [line], "payment": {"kind": "card", "last4": "1234"}}
         self.assertIn(self.put(order).status, (200, 201))

@@ -32,7 +32,7 @@ class Counters(Site):
         eventually(lambda: increment(self.shop, "late", by=-1, floor=0).status == 200, "the offline sale")
         self.shop.stop()
         self.centre.start()
-        warning = self.create("seats", "counter", "--writers=any", "--retain=2s", "--change").stderr
+        warning = self.create("seats", "counter", "--writers=any", "--retain=2s", "--change", "--yes").stderr
         self.assertRegex(warning, r"that have not changed for 2s will be removed .*: \d of 3 now")
         self.wait_for_keys("seats", [], self.centre, site="hq")
         self.assertEqual(keys(self.centre, "seats"), ["free", "late"])

@@ -75,7 +75,7 @@ class Expiry(Site):
         cursor = self.centre.http("GET", "/v1/records/orders?site=s1").json()["cursor"]
 
         self.assertIn("--change", self.create("orders", "log", "--retain=3s", check=False).stderr)
-        self.create("orders", "log", "--retain=3s", "--change")
+        self.create("orders", "log", "--retain=3s", "--change", "--yes")
         self.wait_for_rows("orders", [], self.centre, self.shop)
         self.assertEqual([(e["type"], e["key"]) for e in archive.read(self.centre)], [("expiry", "a"), ("expiry", "b")])
         removed = [line for line in lines(self.centre, f"namespace=orders&site=s1&since={cursor}") if "key" in line]
@@ -183,7 +183,7 @@ class FullDisk(Site):
             while (status := order(size)) == 201:
                 pass
             self.assertEqual(status, 507)
-        self.create("orders", "log", "--retain=3s", "--change")
+        self.create("orders", "log", "--retain=3s", "--change", "--yes")
         self.wait_for_rows("orders", [], shop)
         log_bytes = (shop.data / "log.ring").stat().st_size
         eventually(lambda: shutil.disk_usage(shop.data).used - log_bytes < 4 << 20, "the files to shrink")

@@ -86,7 +86,7 @@ class Partitioned(unittest.TestCase):
 
     def test_a_fencing_token_of_the_centre_holds_in_every_partition(self):
         self.fleet.mesh.namespace(self.p2, "locks", "register", "site", "any")
-        self.p2.ctl("put", "locks", "fence", "7")
+        self.p2.ctl("put", "locks", "fence", "7", "--site=hq")
         eventually(lambda: self.p1.http("GET", "/v1/records/locks/fence").status == 200, "the number")
         for site in (LOW, HIGH):
             batch = {"namespace": "locks", "site": site, "writes": [{"op": "put", "key": "k", "value": 1}]}
@@ -96,7 +96,7 @@ class Partitioned(unittest.TestCase):
 
     def change(self, name):
         policy = ["--audience=all", "--writers=central", "--merge=register"]
-        return self.ctl("namespace", "create", name, *policy, "--change", "--keys=keys")
+        return self.ctl("namespace", "create", name, *policy, "--change", "--yes", "--keys=keys")
 
     def retire(self, name, *flags):
         return self.ctl("namespace", "retire", name, *flags, f"--confirm={name}", "--keys=keys")
@@ -238,7 +238,7 @@ class Partitioned(unittest.TestCase):
         self.p1.ctl("content", "publish", "board", "board", f"--to=site:{LOW}", "--keys=keys")
         eventually(lambda: LOW in self.ctl("content", "status", "board").stdout, "the site's status")
         shutil.copytree(self.fleet.mesh.keys, self.sandbox.path / "other", ignore=shutil.ignore_patterns("*board*"))
-        self.assertEqual(self.p2.ctl("content", "rotate", "board", "--keys=other").stdout, "board epoch 2\n")
+        self.assertEqual(self.p2.ctl("content", "rotate", "board", "--yes", "--keys=other").stdout, "board epoch 2\n")
         eventually(lambda: self.p1.admin("GET", "/v1/root").json()["version"] == 2, "the rotation")
         eventually(lambda: "1.2" in self.p1.ctl("content", "list", "board", check=False).stdout, "the release")
 
@@ -296,7 +296,7 @@ class Partitioned(unittest.TestCase):
         gap = "p1 (0000-7fff) is unavailable"
         self.expect(ExitCode.ERROR, gap, "namespace set spare --merge=log --dry-run")
         self.expect(ExitCode.DEGRADED, gap, "namespace set spare --retain=9d --dry-run")
-        self.expect(ExitCode.SUCCESS, gap, "namespace set spare --retain=9d")
+        self.expect(ExitCode.SUCCESS, gap, "namespace set spare --retain=9d --yes")
         self.expect(ExitCode.SUCCESS, "would have", "namespace set prices --retain=9d --dry-run")
         self.expect(ExitCode.SUCCESS, "is dropped", "namespace drop spare --confirm=spare")
         self.expect(ExitCode.SUCCESS, '"missing"', "namespace show sales --output=json")

@@ -89,7 +89,7 @@ def test_the_centre_warns_of_a_filling_disk_until_retention_is_set(mesh):
         shop.start(*flags)
         assert eventually(lambda: days_left(shop), "the new forecast") > 42
 
-        centre.ctl("namespace", "set", "orders", "--retain=25d", f"--keys={mesh.keys}")
+        centre.ctl("namespace", "set", "orders", "--retain=25d", "--yes", f"--keys={mesh.keys}")
         eventually(lambda: "without a limit" not in shop.ctl("namespace", "list").stderr, "the period")
         # A running server would revise its forecast within a minute.
         shop.stop()

@@ -209,7 +209,7 @@ class Holes(SiteTestCase):
 
         self.centre.http("DELETE", RECORDS + "status/door")
         self.assertEqual(live_records(), 1)
-        self.centre.ctl("namespace", "set", "status", "--retain=1s", f"--keys={self.mesh.keys}")
+        self.centre.ctl("namespace", "set", "status", "--retain=1s", "--yes", f"--keys={self.mesh.keys}")
         eventually(lambda: live_records() == 0, "the purge of the tombstone")
 
     def resumes(self, server):

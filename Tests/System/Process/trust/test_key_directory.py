@@ -303,7 +303,7 @@ class SupersededPolicies(Keys):
         self.centre.ctl("namespace", "create", "prices", *rule, "--change", *options)
 
     def test_a_collected_deletion_survives_a_rotation(self):
-        self.change("--retain=1s")
+        self.change("--retain=1s", "--yes")
         absent = self.mesh.join("absent", "s1")
         self.link(absent)
         put_all(self.centre, "prices", ["deleted", "kept"])
@@ -318,8 +318,8 @@ class SupersededPolicies(Keys):
         self.assertEqual(keys(self.centre, "prices", None), ["kept"])
 
     def test_excluding_a_policy_restores_its_predecessor(self):
-        self.change("--retain=400d")
-        self.change("--retain=1d")
+        self.change("--retain=400d", "--yes")
+        self.change("--retain=1d", "--yes")
         preview = self.rotate("enrol", "--dry-run").stdout
         unwanted = [line.split()[0] for line in preview.splitlines() if "prices" in line and "400d" not in line]
         self.rotate("enrol", *(f"--exclude={name}" for name in unwanted))

@@ -80,7 +80,7 @@ def test_the_old_directory_can_do_nothing_afterwards(sandbox, mesh, centre):
     # The mesh knows nothing of the second epoch that an outdated copy creates.
     shutil.copytree(mesh.keys, sandbox.path / "laptop")
     centre.ctl("keys", "rotate", "revoke", "--confirm=test")
-    assert "the old keys stay valid" in centre.ctl("content", "rotate", "web", "--keys=laptop").stderr
+    assert "the old keys stay valid" in centre.ctl("content", "rotate", "web", "--yes", "--keys=laptop").stderr
     follow_the_manual(centre)
 
     assert "were retired" in publish(centre, "stolen", "old").stderr
@@ -169,7 +169,7 @@ def test_servers_are_listed_until_they_leave_the_replaced_tls_authority(sandbox,
 
 def test_rotating_a_channel_refuses_the_old_key_and_keeps_its_releases(centre):
     assert publish(centre, "two").stdout == "web 1.4\n"
-    assert centre.ctl("content", "rotate", "web").stdout == "web epoch 2\n"
+    assert centre.ctl("content", "rotate", "web", "--yes").stdout == "web epoch 2\n"
     assert "were retired" in publish(centre, "stolen", "old").stderr
     wait_for_page(centre, "two")
     assert centre.ctl("content", "rollback", "web").stdout == "web 1.5\n"
@@ -180,11 +180,11 @@ def test_rotating_a_channel_refuses_the_old_key_and_keeps_its_releases(centre):
     centre.ctl("keys", "rotate", "all", f"--exclude={name}", "--confirm=test")
     # The server cannot save the root document while a folder has the name of its temporary file.
     (centre.data / "root.new").mkdir()
-    failed = centre.ctl("content", "rotate", "web", check=False)
+    failed = centre.ctl("content", "rotate", "web", "--yes", check=False)
     assert failed.returncode != ExitCode.SUCCESS and failed.stdout == ""
     assert "the old keys may still work; run the command again" in failed.stderr
     (centre.data / "root.new").rmdir()
-    centre.ctl("content", "rotate", "web")
+    centre.ctl("content", "rotate", "web", "--yes")
     assert "web 1.5," not in centre.ctl("keys", "rotate", "all", "--dry-run").stdout
     wait_for_page(centre, "two")
 
@@ -196,7 +196,7 @@ def test_rotating_a_channel_leaves_room_for_other_rotations(sandbox):
     sandbox.run("meshctl", "ticket", "create", "--site=hq", "--node=centre", "--central", "--out=centre.ticket")
     centre.ctl("join", "centre.ticket", f"--data={centre.data}")
     centre.start()
-    assert any("is reserved" in centre.ctl("content", "rotate", "web").stderr for _ in range(12))
+    assert any("is reserved" in centre.ctl("content", "rotate", "web", "--yes").stderr for _ in range(12))
     centre.ctl("keys", "rotate", "enrol", "--confirm=test")
 
 

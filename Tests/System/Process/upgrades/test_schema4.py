@@ -139,7 +139,7 @@ class Schema4(unittest.TestCase):
         centre.ctl("content", "publish", "signage", "site", "--keys=keys")
         eventually(lambda: centre.http("GET", "/content/signage/").body == b"winter", "the new release")
         policy = ("--audience=all", "--writers=any", "--merge=register")
-        centre.ctl("namespace", "create", "menu", "--keys=keys", "--change", *policy)
+        centre.ctl("namespace", "create", "menu", "--keys=keys", "--change", *policy, "--yes")
         centre.ctl("revoke", "till.schema4", "--keys=keys", "--confirm=till.schema4")
         centre.ctl("keys", "rotate", "enrol", "--keys=keys", "--confirm=test")
         centre.stop()

@@ -204,7 +204,9 @@ class TestWhatWouldStallARollout:
         assert [(server["site"], server["state"]) for server in servers[1:]] == [("york", "waiting")]
 
     def test_a_replacement_is_told_to_join_with_upgrades(self, centre, servers):
-        assert "meshctl join --upgrades new.ticket" in centre.ctl("replace", "york/a", "--out=new.ticket").stderr
+        assert (
+            "meshctl join --upgrades new.ticket" in centre.ctl("replace", "york/a", "--out=new.ticket", "--yes").stderr
+        )
 
 
 def test_a_lone_server_is_due_and_asking_for_the_offer_keeps_its_report(sandbox, mesh):
@@ -291,6 +293,7 @@ class TestAFailingProbe:
         own_port = [f"--content-listen=127.0.0.1:{free_port()}", "--content-open=true"]
         flags = own_port if request.param == "on a content port" else []
         with Sandbox() as sandbox:
+            sandbox.use_default_loopback()
             server = Mesh(sandbox).join("centre")
             server.start(*flags, '--content-probe=curl -s --noproxy "*" "$MESH_CHANNEL_URL" >&2; false')
             (sandbox.path / "web").mkdir()
