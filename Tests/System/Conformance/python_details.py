@@ -51,6 +51,15 @@ class Details(unittest.TestCase):
         first = self.site.batch(writes).etags
         self.assertEqual(self.site.batch(writes, skip_unchanged=True).etags, first)
 
+    def test_a_missing_etag_in_a_batch_fails_before_anything_is_sent(self):
+        with self.assertRaisesRegex(TypeError, "no condition"):
+            self.site.batch([put("carts", "etag", 1, if_match=None)])
+        with self.assertRaisesRegex(TypeError, "no condition"):
+            self.site.batch([{"op": "put", "namespace": "carts", "key": "etag", "value": 1, "if_match": None}])
+        self.assertIsNone(self.site.get("carts", "etag"))
+        self.site.batch([put("carts", "etag", 2, if_match=None, if_absent=True)])
+        self.assertEqual(self.site.get("carts", "etag").value, 2)
+
     def test_bad_arguments_fail_before_anything_is_sent(self):
         for key, value, options, message in (
             ("bad/../x", 1, {}, "component"),

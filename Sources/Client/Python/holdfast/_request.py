@@ -56,6 +56,12 @@ def given(**members: object) -> dict[str, object]:
     return {name: value for name, value in members.items() if value is not None}
 
 
+def check_condition(members: Mapping[str, object]) -> None:
+    """Refuse a missing ETag, as in `if_match=record and record.etag`."""
+    if members.get("if_match", "") is None and not members.get("if_absent"):
+        raise TypeError("if_match is None, so the write would have no condition")
+
+
 def bare_etag(etag: str) -> str:
     """A header has quotes, and a proxy that compresses the body also marks the tag as weak."""
     return etag.removeprefix("W/").strip('"')

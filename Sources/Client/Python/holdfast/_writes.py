@@ -10,7 +10,18 @@ from typing import Any, Literal, TypedDict, Unpack
 from ._batch import Write
 from ._effects import Call
 from ._errors import OutcomeUnknown
-from ._request import JSON, Request, bare_etag, check_options, encode, given, path, query_string, raw_body
+from ._request import (
+    JSON,
+    Request,
+    bare_etag,
+    check_condition,
+    check_options,
+    encode,
+    given,
+    path,
+    query_string,
+    raw_body,
+)
 from ._results import Written, read_written, with_headers
 from ._session import Session
 
@@ -109,7 +120,10 @@ def submit(session: Session, request: Request) -> Call[Written]:
 
 
 def batch_request(writes: Iterable[Write], options: WriteOptions) -> Request:
-    return write_request("POST", "/v1/batch", encode({"writes": list(map(dict, writes))}), options)
+    members = list(map(dict, writes))
+    for write in members:
+        check_condition(write)
+    return write_request("POST", "/v1/batch", encode({"writes": members}), options)
 
 
 def write_request(method: str, target: str, body: bytes | Path, options: Mapping[str, Any]) -> Request:
@@ -118,10 +132,9 @@ def write_request(method: str, target: str, body: bytes | Path, options: Mapping
         headers["Content-Type"] = options["content_type"]
     if options.get("origin"):
         headers["Mesh-Origin"] = options["origin"]
+    check_condition(options)
     if (etag := options.get("if_match")) is not None:
         headers["If-Match"] = "*" if etag == "*" else f'"{bare_etag(etag)}"'
-    elif "if_match" in options and not options.get("if_absent"):
-        raise TypeError("if_match is None, so the write would have no condition")
     if options.get("if_absent"):
         headers["If-None-Match"] = "*"
     if options.get("skip_unchanged"):
