@@ -47,7 +47,7 @@ extension WriteRefusal {
         case .unknownNamespace: .unknownNamespace
         case .notGranted: .notGranted
         case .revoked: .revoked
-        case .preconditionFailed, .notOwner, .fenced(.precondition): .preconditionFailed
+        case .preconditionFailed, .notOwner, .expired, .fenced(.precondition): .preconditionFailed
         case .exists, .fenced(.exists): .exists
         case .idempotencyMismatch: .idempotencyMismatch
         case .wrongMerge: .wrongMerge

@@ -25,7 +25,8 @@ enum RefusalDecision {
             self = .respond(.refused(.outcomeUnknown(.rightsElsewhere(shortage))))
             return
         case .refused(.floor): reason = .floor
-        case .refused(.preconditionFailed), .refused(.notOwner): reason = .precondition
+        case .refused(.preconditionFailed), .refused(.notOwner), .refused(.expired):
+            reason = .precondition
         case .refused(.exists): reason = .exists
         // This server has a fence already, but another may have failed to store it, so ask again.
         case .refused(.fenced(let stored)): (reason, needsFence) = (stored, true)

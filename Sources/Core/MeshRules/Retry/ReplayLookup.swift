@@ -42,12 +42,33 @@ struct ReplayLookup {
         return isLost ? nil : entry.receipts
     }
 
-    /// The receipts for a key-only request of which an attempt with other keys was applied.
-    func receiptsOfOtherShape(for part: RequestPart, in work: Workspace) -> [Receipt] {
-        let entry: IdempotencyEntry? = [part.entryKeys.own, part.entryKeys.neighbours]
-            .compactMap { work.idempotencyEntry($0) }
-            .first { !isRevoked($0, of: part.scope, in: work) }
-        return KeyOnlyRequest.receipts(for: part, of: entry, in: work)
+    /// The receipts for a key-only request, if an attempt with other keys was applied.
+    func receiptsOfOtherShape(for parts: [RequestPart], in work: Workspace) -> [Receipt]? {
+        guard KeyOnlyRequest.wasAppliedWithOtherKeys(parts, missing: missingRecords, in: work)
+        else { return nil }
+        return parts.flatMap { (part: RequestPart) -> [Receipt] in
+            let entry: IdempotencyEntry? = [part.entryKeys.own, part.entryKeys.neighbours]
+                .compactMap { work.idempotencyEntry($0) }
+                .first { !isRevoked($0, of: part.scope, in: work) }
+            return KeyOnlyRequest.receipts(for: part, of: entry, in: work).map(\.replayed)
+        }
+    }
+
+    /// Responds to a batch whose keys hold too much to be read. It can be replayed, but not applied.
+    func receipts(
+        forPartlyRead parts: [RequestPart], in work: Workspace
+    ) throws(WriteRefusal) -> [Receipt] {
+        if let receipts = receiptsOfOtherShape(for: parts, in: work) { return receipts }
+        var all: [Receipt] = []
+        for (part, ofNeighbour) in zip(parts, neighbourReceipts(for: parts, in: work)) {
+            let known: [Receipt]? = try ownReceipts(for: part, in: work) ?? ofNeighbour
+            guard let receipts = known ?? inferredReceipts(for: part, from: [], in: work) else {
+                throw wasApplied(parts, in: work)
+                    ? .outcomeUnknown(.partlyReplicated) : WriteCost.tooManyRecords
+            }
+            all += ReplayEvidence.add(to: receipts.map(\.replayed), of: part, in: work)
+        }
+        return all
     }
 
     /// For each part of a request, its receipts if a neighbour's records show that it was applied.
@@ -93,7 +114,8 @@ struct ReplayLookup {
         case .floor(let shortage) where missingRecords.mayAffect(shortage.missingRights.scope):
             return .outcomeUnknown(.catchingUp)
         case .floor, .preconditionFailed, .exists, .inBatch(_, .preconditionFailed),
-            .inBatch(_, .exists), .notOwner, .inBatch(_, .notOwner):
+            .inBatch(_, .exists), .notOwner, .inBatch(_, .notOwner), .expired,
+            .inBatch(_, .expired):
             return wasApplied(parts, in: work) ? .outcomeUnknown(.partlyReplicated) : refusal
         default: return refusal
         }

@@ -123,6 +123,12 @@ struct PlannedKey {
             || stored.allSatisfy { $0.record.kind == .delete || writer?.wrote($0.record) == true }
     }
 
+    /// Whether the key's last change was the end of its time to live, and no client deleted it.
+    var hasExpired: Bool {
+        !hasValue && lastWriteDot == nil && stored.contains(where: \.record.isExpiry)
+            && !stored.contains { $0.record.part.isEmpty && !$0.record.isExpiry }
+    }
+
     var entityTag: String? {
         if let lastWriteDot { return EntityTag.of([lastWriteDot]) }
         return stored.isEmpty ? nil : EntityTag.of(stored.map(\.dot))

@@ -96,7 +96,9 @@ struct WritePlanner {
             plan.writerByteCount = 0
         }
         try Self.checkSize(of: plan)
-        if let refusal = part.validator?(PatchResult.all(of: part.writes, keys)) { throw refusal }
+        let objection: WriteRefusal? = part.validator?(
+            PatchResult.all(of: part.writes, keys), &cost.validationSteps)
+        if let objection { throw objection }
         return plan
     }
 
@@ -265,7 +267,8 @@ struct WritePlanner {
         }
     }
 
-    /// Checks the client's precondition, and that a key of a log is written only once.
+    /// Checks the client's precondition, that a patch does not revive an expired object by
+    /// accident, and that a key of a log is written only once.
     private func checkCondition(
         of write: Write, on key: PlannedKey, in scope: Scope
     ) throws(WriteRefusal) {
@@ -273,6 +276,11 @@ struct WritePlanner {
             write.condition == .none
                 || write.condition.isMet(by: key.entityTag, hasValue: key.hasValue)
         else { throw .preconditionFailed(current: key.entityTag) }
+        if case .patch = write.effect, write.condition == .none, write.ttlSeconds == nil,
+            key.hasExpired
+        {
+            throw .expired(write.key)
+        }
         guard merge == .log, key.lastWriteDot != nil || !key.stored.isEmpty else { return }
         // All policies of a namespace share one key, so that key may be written again.
         let isPolicy: Bool =

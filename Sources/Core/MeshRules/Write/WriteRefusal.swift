@@ -14,6 +14,8 @@ package enum WriteRefusal: Error, Hashable, Sendable {
     case preconditionFailed(current: String?)
     /// The client may change only its own keys, and this one has a value of another writer.
     case notOwner(RecordKey)
+    /// A patch would leave a permanent fragment of an object whose time to live has ended.
+    case expired(RecordKey)
     /// A write-once key already has a value.
     case exists(RecordKey)
     /// The idempotency key was used for another request.
@@ -58,6 +60,8 @@ extension WriteRefusal: CustomStringConvertible {
             "the key's current version is \(current ?? "none"), which does not match the condition"
         case .notOwner(let key):
             "another client wrote '\(key)', and the token may change only its own records"
+        case .expired(let key):
+            "'\(key)' has expired, so the patch would leave a fragment; put the whole object, or give the patch a ttl or If-None-Match: *"
         case .exists(let key): "'\(key)' already exists, and the namespace is write-once"
         case .idempotencyMismatch: "the idempotency key was already used for a different request"
         case .wrongMerge(let message), .notFields(let message), .amount(let message),
