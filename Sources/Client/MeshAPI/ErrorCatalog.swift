@@ -7,7 +7,8 @@ enum ErrorCatalog {
     typealias Entry = ErrorCode.Entry
 
     static let entries: [ErrorCode: Entry] = [
-        .badRequest: badRequest("The request is not valid HTTP/1.1."),
+        .badRequest: badRequest(
+            "The request is not valid HTTP/1.1, or is a change with an unknown `Mesh-` header."),
         .badHost: badRequest("The `Host` header is missing or repeated."),
         .badPath: badRequest("A path segment is malformed."),
         .badQuery: badRequest("A query parameter is not percent-encoded UTF-8."),
@@ -19,7 +20,8 @@ enum ErrorCatalog {
             "The body or a JSON value is malformed or has the wrong structure; `detail` gives the byte offset."
         ),
         .badKey: badRequest("The key is empty, too long, percent-encoded twice or not UTF-8."),
-        .badBody: badRequest("A write in a batch has no value, or more than one."),
+        .badBody: badRequest(
+            "A write in a batch has no value or more than one, or a `DELETE` has a body."),
         .badOp: badRequest("A write in a batch has an unknown `op`."),
         .badContentType: badRequest("The content type is too long or not ASCII."),
         .badCondition: badRequest(
@@ -51,7 +53,8 @@ enum ErrorCatalog {
         .badOrigin: badRequest("`Mesh-Origin` is not a valid name."),
         .badTTL: badRequest("`ttl` is invalid, or not allowed for this write."),
         .badSince: badRequest("`since` is not a valid time."),
-        .badSite: badRequest("`site` is not a valid site name."),
+        .badSite: badRequest(
+            "`site` is invalid, contradicts the batch, or is missing from a write at the centre."),
         .badScope: badRequest("The scope is invalid; a valid example is `orders@site/s12`."),
         .badNamespace: badRequest("The namespace name is invalid."),
         .badSubject: badRequest("The server name or ID is invalid."),
@@ -136,7 +139,7 @@ enum ErrorCatalog {
         .preconditionFailed: Entry(
             412, "Precondition failed",
             meaning:
-                "The key's current version does not match the condition, or the token may change only its own records. Read it again before retrying."
+                "The key's current version does not match the condition, a patched object has expired, or the token may change only its own records. Read it again before retrying."
         ),
         .tooLarge: Entry(
             413, "Too large", meaning: "The body exceeds the size limit of the route."),

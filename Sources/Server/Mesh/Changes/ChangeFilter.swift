@@ -60,8 +60,13 @@ package struct ChangeFilter: Sendable {
         self.sites = Set(sites)
         self.prefix = Array(prefix.utf8)
         self.access = access
-        // Other tokens get only the warning, because released programs may rely on an empty feed.
-        if access.limits != nil, let grantWarning { throw MeshError(.forbidden, grantWarning) }
+        if case .token = access, !prefix.isEmpty,
+            candidates.allSatisfy({ prefixes(of: $0).isEmpty })
+        {
+            throw MeshError(
+                .forbidden,
+                "the token allows no key with this prefix; use a prefix within its grants")
+        }
     }
 
     func includes(_ scope: Scope) -> Bool {
@@ -93,13 +98,6 @@ package struct ChangeFilter: Sendable {
             names.flatMap { name in
                 prefixes(of: name).map { .records(namespaces: [name], sites: sites, prefix: $0) }
             })
-    }
-
-    /// Explains that the client may read no key with the prefix; nil if it may read some.
-    var grantWarning: String? {
-        guard case .token = access, !prefix.isEmpty else { return nil }
-        guard candidates.allSatisfy({ prefixes(of: $0).isEmpty }) else { return nil }
-        return "the token allows no key with this prefix; use a prefix within its grants"
     }
 
     var storeFilter: FeedSubscription.Filter {

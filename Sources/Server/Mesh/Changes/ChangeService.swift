@@ -36,7 +36,7 @@ public struct ChangeService: Sendable {
     /// such a feed from one that has caught up. Reads the database.
     ///
     /// - Parameter awaitsNamespaces: lets a client subscribe before a namespace is created.
-    /// - Returns: a warning about the part of the selection that this node or the token lacks.
+    /// - Returns: a warning about the part of the selection that this node lacks.
     package func checkSelection(_ filter: ChangeFilter, awaitsNamespaces: Bool) throws -> String? {
         for name in filter.namespaces where awaitsNamespaces {
             if try store.policies.current(of: name) == nil {
@@ -46,7 +46,7 @@ public struct ChangeService: Sendable {
         // A shard of the centre serves only `siteRange`, so it may lack the requested sites.
         return try ScopeResolver(store: store).resolve(
             namespaces: filter.namespaces,
-            sites: filter.siteRange == nil ? filter.sites.sorted() : []) ?? filter.grantWarning
+            sites: filter.siteRange == nil ? filter.sites.sorted() : [])
     }
 
     /// Opens the feed for a consumer that stores only a cursor. Reads the database.
@@ -64,9 +64,7 @@ public struct ChangeService: Sendable {
         let feed = PagedFeed(store, from: start, filter: filter.storeFilter)
         let connection = try connect(
             feed, filter.access, following: follows ? filter.interest : nil)
-        return ChangeReader(
-            connection: connection, bookmarks: store.bookmarks, filter: filter,
-            mayMissExpiries: start.mayMissExpiries)
+        return ChangeReader(connection: connection, bookmarks: store.bookmarks, filter: filter)
     }
 
     /// Opens the feed for a consumer that also stores its progress in each log, which any server

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshAPI
 internal import MeshCore
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
 
 /// Detects a mistyped, forgotten or closed site in a request to the centre.
 ///
-/// None is refused: an operator may prepare a site's records before its first server joins, and
-/// the centre has records of its own. Its methods may read the database.
+/// Most only get a warning: an operator may prepare a site's records before its first server joins,
+/// and the centre may itself be a shop. Its methods may read the database.
 package final class KnownSites: Sendable {
     private let store: StoreReader
     private let shards: ShardService
@@ -17,6 +19,8 @@ package final class KnownSites: Sendable {
     private let engine: EngineHandle
     /// Caches the servers of each site. It is read again before any warning.
     private let servers: Mutex<[String: [NodeID]]> = Mutex([:])
+    /// The per-site namespaces in which the centre is known to have records of its own.
+    private let usedByCentre: Mutex<Set<String>> = Mutex([])
     private let hasOtherSites: Atomic<Bool>
     /// The latest version of the certificates that was searched for another site.
     private let searchedVersion: Atomic<Int> = Atomic(-1)
@@ -47,6 +51,36 @@ package final class KnownSites: Sendable {
 
     /// Whether this server belongs to a site. A shard also belongs to the centre's original site.
     package func isOwn(_ site: String) -> Bool { site == ticket.site || site == ticket.defaultSite }
+
+    /// Refuses a write without a site that would begin the centre's own records of a namespace.
+    ///
+    /// A till at the centre names no site, and its queue would not repeat a refused sale. So a
+    /// request passes if it adds to a log that sites write, as does a bridge's own state.
+    package func checkWriteWithoutSite(to namespaces: some Sequence<String>) throws {
+        guard try isCentreOfOthers() else { return }
+        var unused: String?
+        for name in namespaces where name != ConnectorKeys.defaultNamespace {
+            guard let policy = try store.policies.current(of: name), policy.audience == .site,
+                policy.writers != .nobody
+            else { continue }
+            if policy.merge == .log, policy.letsSitesWrite { return }
+            if try !centreMayUse(policy.scope(of: name, site: ticket.defaultSite)) { unused = name }
+        }
+        guard let unused else { return }
+        throw MeshError(
+            .badSite,
+            "'\(unused)' has separate records for each site, and no site was given; name a site, or '\(ticket.defaultSite)' for the centre's own records"
+        )
+    }
+
+    private func centreMayUse(_ scope: Scope) throws -> Bool {
+        if usedByCentre.withLock({ $0.contains(scope.namespace) }) { return true }
+        guard try store.knownCounts()[scope, default: 0] > 0 else {
+            return store.accessScopes.missingRecords.mayAffect(scope)
+        }
+        usedByCentre.withLock { _ = $0.insert(scope.namespace) }
+        return true
+    }
 
     /// A warning if `site` is unknown, or is nil although one of the namespaces is per site.
     package func warning(about site: String?, in namespaces: some Sequence<String>) throws

@@ -123,16 +123,16 @@ final class WriteResource: Sendable {
     ) {
         let batch = try BatchReader.read(call.request.body)
         var options = try MeshWriteOptions(call)
+        if let site = batch.site, let other = options.site, site != other {
+            throw Problem(
+                .badSite, "the batch names the site '\(site)', but its URL '\(other)'; remove one")
+        }
         options.site = batch.site ?? options.site
         options.skipsUnchanged = skipsUnchanged
         options.fencingToken = call.request.headers[.fencingToken]
         let prepared = try writer.prepare(
             batch: batch.writes, content: call.request.body, options, as: call.access)
-        let isOverridden: Bool = call.site != nil && call.site != options.site
-        let warning: String? =
-            try self.warning(about: options.site, in: prepared.namespaces, call)
-            ?? (isOverridden
-                ? "the parameter 'site' was ignored, because the batch names another" : nil)
+        let warning: String? = try self.warning(about: options.site, in: prepared.namespaces, call)
         return (prepared, batch.writes.contains { $0.series != nil }, warning)
     }
 
@@ -170,10 +170,14 @@ final class WriteResource: Sendable {
         }
     }
 
-    /// Describes a probable mistake in how a write is addressed, or refuses a guest's.
+    /// Describes a probable mistake in how a write is addressed, or refuses a certain one.
     private func warning(
-        about site: String?, in namespaces: some Sequence<String>, _ call: Call
+        about site: String?, in namespaces: some Collection<String>, _ call: Call
     ) throws -> String? {
+        // A file's access is checked later, and a refusal must not reveal a namespace.
+        if site == nil {
+            try sites.checkWriteWithoutSite(to: namespaces.filter(call.access.hasAnyGrant))
+        }
         if let warning = try sites.warning(about: site, in: namespaces) {
             // Each site name that a guest invented would add a scope to the centre for good.
             if site != nil, call.access.isGuest { throw Problem(.badSite, warning) }
@@ -293,7 +297,8 @@ extension WriteResource {
             handler: .inline { try $0.writes.write(.delete, $1) }),
         Route(
             .PATCH, "/v1/records/\(.namespace)/\(rest: .key)",
-            summary: "Update some fields of an object in a `fields` namespace.",
+            summary:
+                "Update some fields of an object in a `fields` namespace. An expired object needs a `ttl` or a condition.",
             permission: .authenticated, placement: .site,
             parameters: keyParameters + [idempotencyKey, origin, fencingToken, .ttl],
             body: RequestBody(

@@ -124,10 +124,11 @@ def test_a_feed_outside_the_grant_says_so(shop, ann, selection):
     till = shop.token(f"till{len(selection)}", "orders:r:ann/")
     path = f"/v1/changes?{selection}follow=false&prefix="
     response = shop.get(path + "bob/", till)
-    assert response.status == 200
-    assert "no key with this prefix" in response.headers["Mesh-Warning"]
+    assert response.status == 403
+    assert "no key with this prefix" in response.json()["detail"]
     for prefix in ("", "a", "ann/1"):
-        assert "Mesh-Warning" not in shop.get(path + prefix, till).headers
+        allowed = shop.get(path + prefix, till)
+        assert (allowed.status, "Mesh-Warning" in allowed.headers) == (200, False)
     secret = shop.post("/v1/tokens/delegated", {"allow": ["orders:r:ann/"]}, ann).json()["secret"]
     child = {"Authorization": f"Bearer {secret}"}
     assert [shop.get(path + prefix, child).status for prefix in ("ann/", "bob/")] == [200, 403]

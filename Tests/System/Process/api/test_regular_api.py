@@ -26,7 +26,9 @@ HEADERS = {
     "Mesh-Retry": "true",
     "Mesh-Partition": "p9",
     "Mesh-Misspelt": "1",
+    "Mesh-Fencing-Token": "stock/fence=1",
 }
+CONDITIONS = ("If-Match", "If-None-Match", "If-Unmodified-Since", "Mesh-Fencing-Token")
 # These only read, although they are posted.
 POSTED_READS = {
     f"/v1/{path}" for path in ("query/{namespace}", "sql", "changes", "changes/backlog", "streams", "tokens/delegated")
@@ -110,7 +112,7 @@ class RegularAPI(unittest.TestCase):
         for operation in self.operations:
             changes = operation.method != "GET" and operation.path not in POSTED_READS
             undeclared = sorted(HEADERS.keys() - operation.headers)
-            refused = [name for name in undeclared if changes and name in ("If-Match", "If-None-Match")]
+            refused = [name for name in undeclared if changes and name in (*CONDITIONS, "Mesh-Misspelt")]
             ignored = [name for name in undeclared if name not in refused]
             # A response has at most eight warnings.
             for names in [ignored[::2], ignored[1::2], *([name] for name in refused)]:
@@ -118,7 +120,9 @@ class RegularAPI(unittest.TestCase):
                     # Every route refuses Content-Range after the check, so the walk carries nothing out.
                     headers = {name: HEADERS[name] for name in names} | {"Content-Range": "bytes 0-0/2"}
                     response = operation.send(self.shop, headers)
-                    if names[0] in refused:
+                    if names == ["Mesh-Misspelt"] and changes:
+                        self.assertIn("mesh-misspelt is unknown", response.json()["detail"].lower())
+                    elif names[0] in refused:
                         self.assertEqual(outcome(response), (400, "bad_condition"))
                     else:
                         self.assertEqual(outcome(response), (400, "bad_request"))
@@ -187,7 +191,7 @@ class RegularAPI(unittest.TestCase):
         self.assertEqual(warning("GET", "/v1/records/stock?site=hq&total=true", None, {"If-None-Match": '"0"'}), "")
         for name, value in (("If-None-Match", '"0"'), ("If-Match", '"0"'), ("Accept", "text/event-stream")):
             self.assertEqual(warning("GET", "/v1/records/stock", None, {name: value}).count(name), 1)
-        self.assertIn("the body", warning("DELETE", "/v1/records/stock/w", {"if_match": "0"}))
+        self.assertIn("the body", warning("DELETE", "/v1/records/stock/w", {}))
         self.assertRegex(warning("PUT", "/v1/records/stock/w?site=shop9", 1, {"Range": "bytes=0-"}), "shop9.*Range")
 
     def test_a_conditional_batch_changes_nothing(self):

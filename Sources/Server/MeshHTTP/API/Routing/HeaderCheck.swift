@@ -6,9 +6,9 @@ internal import NIOHTTP1
 
 /// Ensures that no header with a meaning in this API is ignored silently.
 ///
-/// A route supports the headers that it declares as parameters. An unsupported precondition on a
-/// write is an error. Other unsupported headers only cause a warning, because HTTP lets a server
-/// ignore them, and browsers send them routinely.
+/// A route supports the headers that it declares as parameters. A change is refused if it would
+/// ignore a condition, a misspelt `Mesh-` header or the body of a `DELETE`. The rest only causes a
+/// warning, because HTTP lets a server ignore it, and browsers send it routinely.
 enum HeaderCheck {
     /// `Audit` and `ShardRequestRouter` honour these headers for all routes.
     private static let universal: [FieldName] = [
@@ -22,6 +22,11 @@ enum HeaderCheck {
     private static let formats: [String] = [
         "text/event-stream", "application/x-ndjson", "text/csv",
     ]
+    private static let conditions: [FieldName] = [
+        .ifMatch, .ifNoneMatch, .fencingToken, FieldName("If-Unmodified-Since"),
+    ]
+    /// Some clients send `{}` or `null` for no body.
+    private static let emptyBodyBytesMax: Int = 4
     private static let warningsMax: Int = 8
     private static let nameLengthMax: Int = 64
 
@@ -33,12 +38,15 @@ enum HeaderCheck {
     private static let spellings = Fields(HTTPHeaders(names.map { ($0, $0) }))
 
     /// Warns of each header, or a body, that the route never supports. Throws instead if the route
-    /// would ignore a precondition and change data.
+    /// would change data in a way that the client cannot have meant.
     static func warnings(about request: Request, to route: Route) throws -> [String] {
         var ignored: [String] = []
         for (name, value) in request.headers.entries {
             if name == .contentLength || name == .transferEncoding {
                 if route.body.content.isEmpty, name == .transferEncoding || Int(value) != 0 {
+                    if route.method == .DELETE, Int(value) ?? 0 > emptyBodyBytesMax {
+                        throw Problem(.badBody, "\(route.title) takes no body; remove it")
+                    }
                     ignored.append("the body")
                 }
                 continue
@@ -46,10 +54,14 @@ enum HeaderCheck {
             guard spellings.has(name) || name.hasPrefix("mesh-"),
                 !route.headerNames.contains(name), !universal.contains(name)
             else { continue }
-            if route.makesChanges, name == .ifMatch || name == .ifNoneMatch {
-                throw refusal(of: name.text, by: route)
+            let spelling: String = spellings[name] ?? String(name.text.prefix(nameLengthMax))
+            if route.makesChanges {
+                if conditions.contains(name) { throw refusal(of: spelling, by: route) }
+                guard spellings.has(name) else {
+                    throw Problem(.badRequest, "the header \(spelling) is unknown; correct it")
+                }
             }
-            ignored.append(spellings[name] ?? String(name.text.prefix(nameLengthMax)))
+            ignored.append(spelling)
         }
         return ignored.prefix(warningsMax).map(warning(ignoring:))
     }
