@@ -37,11 +37,12 @@ class Lineage:
 
 
 class PublicAuthority:
-    """A root, and an intermediate that issues certificates for 90 days."""
+    """A root, which the programs that start later trust, and an intermediate that issues certificates for 90 days."""
 
     def __init__(self, sandbox: Sandbox) -> None:
         self.sandbox = sandbox
         self.root = sandbox.path / "public-root.pem"
+        sandbox.env["SSL_CERT_FILE"] = str(self.root)
         self._count = 0
         self._request(f"{ECDSA} -subj /CN=Root -keyout public-root.key -out {self.root}")
         signer = f"-CA {self.root} -CAkey public-root.key"

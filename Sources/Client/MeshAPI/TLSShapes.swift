@@ -69,12 +69,17 @@ package struct TLSRenewalView: Codable, Sendable {
 }
 
 package struct PublicCertificateRequest: Codable, Sendable {
+    /// The end of a refusal that `yes` overrides.
+    package static let consentAdvice: String = "; to accept that, send \"yes\": true"
+
     /// The certificate and then its issuers, in DER.
     package let chain: Data
     /// The private key in PEM.
     package let key: Data
     /// Whether it may take over a name from the mesh's own certificates.
     package let force: Bool?
+    /// Whether to install it although phones would reject it, or the installed one is better.
+    package var yes: Bool?
 
     package init(chain: Data, key: Data, force: Bool) {
         self.chain = chain

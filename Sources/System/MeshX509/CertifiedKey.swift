@@ -10,7 +10,7 @@ package struct CertifiedKey: Sendable {
     /// The key is in PEM.
     package let key: [UInt8]
 
-    /// Checks everything but the dates, and whether clients trust the last issuer.
+    /// Checks that the parts fit together. `PublicTrust` tells whether clients accept them.
     ///
     /// - Parameter chain: concatenated certificates in DER.
     package init(chain: [UInt8], key: [UInt8]) throws {
@@ -34,5 +34,13 @@ package struct CertifiedKey: Sendable {
         self.certificate = first
         self.chain = all.map(\.der)
         self.key = key
+    }
+
+    /// Throws unless the server's own certificate is valid `now`, in seconds since 1970.
+    package func checkDates(at now: Int64) throws {
+        if certificate.notAfter < now { throw X509Error("the certificate has expired") }
+        if certificate.notBefore > now {
+            throw X509Error("the certificate is not valid yet, by this host's clock")
+        }
     }
 }

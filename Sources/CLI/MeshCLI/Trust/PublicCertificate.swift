@@ -15,9 +15,13 @@ struct PublicCertificate: AsyncParsableCommand {
             key. They present it to clients that ask for one of its names, and the mesh's own \
             certificate to all others.
 
+            It verifies the chain with this host's root certificates, or those in $SSL_CERT_FILE. \
+            It asks first if that fails, if a working name would be lost, or if the installed \
+            certificate lasts longer.
+
             It needs the admin socket of a central server, and exits with 2 unless every server \
-            has confirmed, or if the certificate has expired. An offline site gets the change when \
-            it reconnects.
+            has confirmed, or if phones reject the certificate that it shows. An offline site gets \
+            the change when it reconnects.
 
             Examples:
               meshctl site public-certificate rex --chain fullchain.pem --key privkey.pem
@@ -46,8 +50,9 @@ struct PublicCertificate: AsyncParsableCommand {
             let request = PublicCertificateRequest(
                 chain: try Self.certificates(in: chain), key: try FileManager.default.readFile(key),
                 force: force)
-            try await client.setPublicCertificate(request, site: site)
+            try await install(request, at: client)
         } else if remove {
+            try await requireConsent(to: nil, at: client)
             try await client.setPublicCertificate(nil, site: site)
         }
         let deadline = ContinuousClock.now + .seconds(remove || chain != nil ? wait : 0)
@@ -57,6 +62,33 @@ struct PublicCertificate: AsyncParsableCommand {
             view = try await client.publicCertificate(site: site)
         }
         try show(view)
+    }
+
+    private static var now: Int64 { Int64(Date().timeIntervalSince1970) }
+
+    private func install(_ wanted: PublicCertificateRequest, at client: NodeClient) async throws {
+        try CertifiedKey(chain: Array(wanted.chain), key: Array(wanted.key))
+            .checkDates(at: Self.now)
+        try await requireConsent(to: Array(wanted.chain), at: client)
+        var request: PublicCertificateRequest = wanted
+        do { try await client.setPublicCertificate(request, site: site) } catch let problem
+            as Problem where problem.detail.hasSuffix(PublicCertificateRequest.consentAdvice)
+        {
+            // The operator has agreed, or the server lacks a root that this host has. The member is
+            // sent only now, because a server of 0.5.0 would refuse it.
+            request.yes = true
+            try await client.setPublicCertificate(request, site: site)
+        }
+    }
+
+    private func requireConsent(to chain: [UInt8]?, at client: NodeClient) async throws {
+        var installed: [UInt8]?
+        do {
+            installed = try await client.publicCertificate(site: site).chain.map { Array($0) }
+        } catch let problem as Problem where problem.status == 403 {
+            // A shop has overwritten the order, and a new one is the repair.
+        }
+        try Consent.require(PublicTrust().risks(of: chain, replacing: installed, at: Self.now))
     }
 
     private static func isPending(_ server: PublicCertificateView.Server) -> Bool {
@@ -69,9 +101,6 @@ struct PublicCertificate: AsyncParsableCommand {
         let text = String(decoding: try FileManager.default.readFile(path), as: UTF8.self)
         let blocks: [Substring] = text.split(separator: marker, omittingEmptySubsequences: false)
         guard blocks.count > 1 else { throw Failure("\(path) contains no PEM certificate") }
-        if blocks.count == 2 {
-            Console.report("! \(path) has no issuer, which most phones need; use the full chain")
-        }
         var der: [UInt8] = []
         for block in blocks.dropFirst() {
             do { der += try X509Certificate(pem: Array("\(marker)\(block)".utf8)).der } catch {
@@ -91,8 +120,7 @@ struct PublicCertificate: AsyncParsableCommand {
         let names: String = certificate?.subjectNames.domains.sorted().joined(separator: ",") ?? "-"
         let end: String =
             certificate.map { Console.date(UInt64(clamping: $0.notAfter) * 1000) } ?? "-"
-        let now = Int64(Date().timeIntervalSince1970)
-        let isExpired: Bool = certificate.map { $0.notAfter < now } ?? false
+        let isExpired: Bool = certificate.map { $0.notAfter < Self.now } ?? false
         let rows: [[String]] = view.servers.map { server in
             let state: String = isExpired && server.state == "installed" ? "expired" : server.state
             let isPlain: Bool = state == "removed" || state == "expired"
@@ -108,6 +136,10 @@ struct PublicCertificate: AsyncParsableCommand {
         }
         if isExpired {
             problems.append("\(site): the certificate has expired, so phones reject it; renew it")
+        } else if chain == nil, let installed = view.chain {
+            do { _ = try PublicTrust().expiry(of: Array(installed), at: Self.now) } catch {
+                problems.append("\(site): phones reject the certificate: \(error)")
+            }
         }
         guard !problems.isEmpty else { return }
         Console.problems(problems)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshContent
 internal import MeshCore
 internal import MeshEngine
 internal import MeshHealth
@@ -38,8 +39,14 @@ package final class ClientMonitor: Sendable {
     private let urlChecks: Atomic<Int> = Atomic(0)
     private let tally: Mutex<RequestCounts> = Mutex(RequestCounts())
     private let state: Mutex<ClientFacts> = Mutex(ClientFacts())
+    private let loopbackFile: LoopbackWatchFile
+    private let loopbackWatch: Mutex<LoopbackWatch?> = Mutex(nil)
 
-    init(store: StoreReader, disk: DiskMonitor, directory: String, clock: any NodeClock) {
+    init(
+        store: StoreReader, disk: DiskMonitor, directory: String, loopbackFile: LoopbackWatchFile,
+        clock: any NodeClock
+    ) {
+        self.loopbackFile = loopbackFile
         self.directory = directory
         self.store = store
         self.disk = disk
@@ -85,6 +92,30 @@ package final class ClientMonitor: Sendable {
             .unauthenticated, at: host, isWrite: false, failure: (RequestWatch.tlsNotOffered, nil))
     }
 
+    /// Begins or continues the `LoopbackWatch`.
+    package func watchLoopback() async {
+        let watch: LoopbackWatch? = try? await store.readers.perform { [self] in
+            store.attempt("keep the time of the upgrade") { try loopbackFile.open(at: store.nowMs) }
+        }
+        loopbackWatch.withLock { $0 = watch }
+    }
+
+    private var isWatchingLoopback: Bool {
+        loopbackWatch.withLock { $0?.isActive(in: meshVersion, atMs: store.nowMs) == true }
+    }
+
+    /// Lets the watch begin anew with the next upgrade, because this one is being undone.
+    func abandonLoopbackWatch() {
+        guard isWatchingLoopback else { return }
+        store.attempt("forget the time of the upgrade") { try loopbackFile.remove() }
+    }
+
+    package func countLocalRefusal() {
+        if isWatchingLoopback { state.withLock { $0.localRefusal = clock.now } }
+    }
+
+    var locksOutLocalProgram: Bool { state.withLock { $0.locksOutLocalProgram(at: clock.now) } }
+
     package func record(failingURL: (url: String, cause: String)?) {
         state.withLock { $0.failingURL = failingURL }
         urlChecks.wrappingAdd(1, ordering: .sequentiallyConsistent)
@@ -92,7 +123,7 @@ package final class ClientMonitor: Sendable {
 
     /// - Parameter validity: that of the presented certificate, in seconds since 1970.
     package func record(
-        publicCertificate validity: (start: Int64, end: Int64)?, fault: PublicCertificateFault?
+        publicCertificate validity: (start: Int64, end: Int64)?, fault: String?
     ) {
         let now = Int64(store.nowMs / 1000)
         let times: (lifetime: Duration, remaining: Duration)? = validity.map {
@@ -103,7 +134,7 @@ package final class ClientMonitor: Sendable {
         }
         state.withLock { facts in
             facts.publicCertificate = times
-            facts.publicCertificateFault = fault?.reason
+            facts.publicCertificateFault = fault
         }
     }
 

@@ -44,6 +44,13 @@ package struct PublicCertificates: Sendable {
 
     package func remove() async throws { try await send(PublicCertificateOrder()) }
 
+    /// Nil also if the order was overwritten, because a new one is the repair.
+    package func installedChain() throws -> [UInt8]? {
+        do { return try order()?.chain.map { Array($0) } } catch let error as MeshError
+            where error.code == .forbidden
+        { return nil }
+    }
+
     /// The certificates that the members present without a public one, as they have published them.
     package func meshCertificates() async throws -> [[UInt8]] {
         try await members().compactMap { try records.certificates(of: $0.certificate.node) }

@@ -19,22 +19,24 @@ struct PublicCertificateResource: Sendable {
 
     func put(_ call: Call) async throws {
         let request = try call.request.json(
-            PublicCertificateRequest.self, members: ["chain", "key", "force"])
+            PublicCertificateRequest.self, members: ["chain", "key", "force", "yes"])
         do {
             let certified = try CertifiedKey(chain: Array(request.chain), key: Array(request.key))
-            try checkDates(of: certified.certificate)
+            try certified.checkDates(at: now)
             if request.force != true { try await checkNames(of: certified.certificate) }
         } catch let error as X509Error {
             throw Problem(.badBody, "\(error)")
         }
+        if request.yes != true { try checkRisks(of: Array(request.chain)) }
         try await certificates.install(chain: Array(request.chain), key: Array(request.key))
     }
 
-    private func checkDates(of certificate: X509Certificate) throws {
-        if certificate.notAfter < now { throw Problem(.badBody, "the certificate has expired") }
-        if certificate.notBefore > now {
-            throw Problem(.badBody, "the certificate is not valid yet, by the server's clock")
-        }
+    private func checkRisks(of chain: [UInt8]) throws {
+        let risks: [String] = PublicTrust().risks(
+            of: chain, replacing: try certificates.installedChain(), at: now)
+        guard !risks.isEmpty else { return }
+        throw Problem(
+            .badBody, risks.joined(separator: "; ") + PublicCertificateRequest.consentAdvice)
     }
 
     /// A till that trusts only the mesh's authority would reject the new certificate for its name.
@@ -75,7 +77,10 @@ extension PublicCertificateResource {
                         "chain": .text("The certificate and then its issuers, as DER in Base64."),
                         "key": .text("The private key, as PEM in Base64."),
                     ],
-                    optional: ["force": .flag("Take over names of the mesh's own certificates.")])),
+                    optional: [
+                        "force": .flag("Take over names of the mesh's own certificates."),
+                        "yes": .flag("Accept that phones reject it, or that it is a step back."),
+                    ])),
             responses: [.done],
             handler: .action { api, call in
                 try await PublicCertificateResource(api.tls.directory, site: call.site).put(call)

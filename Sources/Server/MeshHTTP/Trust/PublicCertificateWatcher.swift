@@ -10,8 +10,11 @@ internal import MeshX509
 /// After a failure, the previous certificate stays in use. Every method blocks on the disk.
 struct PublicCertificateWatcher: Sendable {
     private static let interval: Duration = .seconds(5)
+    /// Reading the host's roots is costly, so a verdict lasts this many seconds.
+    private static let verdictLifetime: Int64 = 600
 
     private let certificates: PublicCertificates
+    private let directory: TLSDirectory
     private let monitor: ClientMonitor
     private let server: String
     private let tls: ServerTLS?
@@ -19,11 +22,15 @@ struct PublicCertificateWatcher: Sendable {
     private let logger: Logger
     /// The order that was last carried out, and its certificate.
     private var applied: (id: String, certificate: X509Certificate?)?
+    private var chain: [UInt8] = []
+    /// When `chain` was verified, and its expiry or why it failed.
+    private var verdict: (time: Int64, end: Int64?, failure: String?)?
     private var loggedFailure: String?
 
     /// Loads the stored certificate, so that the first connection gets it.
     init(node: MeshNode, tls: ServerTLS?, names: CertificateNames, logger: Logger) {
         self.certificates = node.tlsDirectory.ownPublicCertificates
+        self.directory = node.tlsDirectory
         self.monitor = node.clients
         self.server = node.certificate.ticket.node
         self.tls = tls
@@ -46,12 +53,25 @@ struct PublicCertificateWatcher: Sendable {
         // A failure of the store or the host is reported as a separate health issue.
         if monitor.isHostFailing { return }
         let certificate: X509Certificate? = applied?.certificate
+        if certificate != nil { verify() }
         monitor.record(
-            publicCertificate: certificate.map { (start: $0.notBefore, end: $0.notAfter) },
-            fault: fault)
+            publicCertificate: certificate.map {
+                (start: $0.notBefore, end: verdict?.end ?? $0.notAfter)
+            },
+            fault: fault?.reason ?? verdict?.failure)
         guard let delivery else { return }
         do { try await certificates.confirm(delivery, fault: fault) } catch {
             log("Cannot confirm the public certificate: \(error)")
+        }
+    }
+
+    /// A host without roots cannot judge.
+    private mutating func verify() {
+        let (now, trust): (Int64, PublicTrust) = (directory.now, PublicTrust())
+        if let verdict, abs(now - verdict.time) < Self.verdictLifetime { return }
+        guard trust.roots != nil else { return }
+        do { verdict = (now, try trust.expiry(of: chain, at: now), nil) } catch {
+            verdict = (now, nil, "phones reject it: \(error)")
         }
     }
 
@@ -78,6 +98,7 @@ struct PublicCertificateWatcher: Sendable {
         guard let chain = delivery.chain else {
             tls?.removeNamed()
             applied = (delivery.id, nil)
+            verdict = nil
             return nil
         }
         guard let tls else { return .noTLS }
@@ -86,6 +107,7 @@ struct PublicCertificateWatcher: Sendable {
         let covered = PublicNames(certified: certified.certificate.subjectNames.domains)
         try tls.present(chain: certified.chain, key: key) { covered.covers($0) }
         applied = (delivery.id, certified.certificate)
+        (self.chain, verdict) = (chain, nil)
         loggedFailure = nil
         let list: String = covered.hosts.joined(separator: ",")
         logger.log(

@@ -79,7 +79,7 @@ def test_it_is_installed_replaced_and_removed_beside_the_certificate_of_the_till
 
     cinema.centre.start()
     b.start()
-    assert cinema.states("--remove") == (ExitCode.SUCCESS, {"a": "removed", "b": "removed"})
+    assert cinema.states("--remove", "--yes") == (ExitCode.SUCCESS, {"a": "removed", "b": "removed"})
     assert [cinema.phone_sees(a), cinema.phone_sees(b)] == [None, None]
     assert cinema.till_connects(a)
 
