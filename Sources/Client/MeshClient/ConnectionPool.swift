@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshAPI
 internal import MeshTLS
 internal import NIOCore
 internal import NIOHTTP1
@@ -17,6 +18,8 @@ final class ConnectionPool: Sendable {
         var lastNumber: UInt64 = 0
         /// TLS contexts by the path of their CA file.
         var tls: [String?: ClientTLS] = [:]
+        /// The addresses whose servers are verified by their `AddressName`.
+        var addressNames: [String: String] = [:]
     }
 
     private let state = Mutex(State())
@@ -56,9 +59,16 @@ final class ConnectionPool: Sendable {
     }
 
     func connect(_ endpoint: Endpoint, for exchange: Exchange) async throws {
-        let tls: (ClientTLS, String)? =
+        _ = try await dial(endpoint, for: exchange).get()
+    }
+
+    /// - Parameter name: the name to verify, in place of the endpoint's host.
+    private func dial(_ endpoint: Endpoint, for exchange: Exchange, as name: String? = nil) throws
+        -> EventLoopFuture<any Channel>
+    {
+        let tls: (ClientTLS, name: String)? =
             if case .https(let host, _, _, let authority) = endpoint {
-                (try self.tls(authority), host)
+                (try self.tls(authority), name ?? state.withLock { $0.addressNames[host] } ?? host)
             } else { nil }
         let bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
             .connectTimeout(min(exchange.timeout ?? .seconds(5), .seconds(5)))
@@ -66,16 +76,35 @@ final class ConnectionPool: Sendable {
                 exchange.associate(with: channel)
                 return channel.eventLoop.makeCompletedFuture {
                     let pipeline = channel.pipeline.syncOperations
-                    if let (tls, host) = tls { try pipeline.addHandler(try tls.handler(for: host)) }
+                    if let (tls, name) = tls { try pipeline.addHandler(try tls.handler(for: name)) }
                     try pipeline.addHTTPClientHandlers()
-                    try pipeline.addHandler(ExchangeHandler(first: exchange))
+                    try pipeline.addHandler(
+                        ExchangeHandler(first: exchange) {
+                            self.redial(endpoint, for: exchange, as: tls?.name, after: $0)
+                        })
                 }
             }
         switch endpoint {
-        case .socket(let path): _ = try await bootstrap.connect(unixDomainSocketPath: path).get()
+        case .socket(let path): return bootstrap.connect(unixDomainSocketPath: path)
         case .http(let host, let port, _), .https(let host, let port, _, _):
-            _ = try await bootstrap.connect(host: host, port: port).get()
+            return bootstrap.connect(host: host, port: port)
         }
+    }
+
+    /// Asks for the name of an address whose certificate was rejected, before anything was sent.
+    /// That is not the first choice, because a proxy may refuse a name that it does not know.
+    private func redial(
+        _ endpoint: Endpoint, for exchange: Exchange, as tried: String?, after error: any Error
+    ) -> Bool {
+        guard case .https(let host, _, _, _) = endpoint else { return false }
+        let name: String? =
+            tried == host && TLSError.isUntrusted(error) ? AddressName.all(of: host).first : nil
+        state.withLock { $0.addressNames[host] = name }
+        guard let name, let channel = try? dial(endpoint, for: exchange, as: name) else {
+            return false
+        }
+        channel.whenFailure { exchange.parts.finish(throwing: ClientError.unreachable("\($0)")) }
+        return true
     }
 
     private func tls(_ authority: String?) throws -> ClientTLS {

@@ -46,8 +46,13 @@ final class ExchangeHandler: ChannelDuplexHandler {
     /// How much of the request was still on its way at the last check.
     private var backlog = 0
     private var timer: Scheduled<Void>?
+    /// Hears of an error before the first response, and returns whether it takes the exchange over.
+    private var rescue: ((any Error) -> Bool)?
 
-    init(first: Exchange) { self.first = first }
+    init(first: Exchange, rescue: @escaping (any Error) -> Bool) {
+        self.first = first
+        self.rescue = rescue
+    }
 
     func channelActive(context: ChannelHandlerContext) {
         if let first {
@@ -135,7 +140,7 @@ final class ExchangeHandler: ChannelDuplexHandler {
         exchange.grace?.liveness.hear()
         switch unwrapInboundIn(data) {
         case .head(let head):
-            (hasHead, staysOpen) = (true, head.isKeepAlive)
+            (hasHead, staysOpen, rescue) = (true, head.isKeepAlive, nil)
             let fields = head.headers.map { (name: $0.name, value: $0.value) }
             exchange.parts.yield(.head(APIResponse(status: Int(head.status.code), headers: fields)))
         case .body(let buffer):
@@ -161,6 +166,10 @@ final class ExchangeHandler: ChannelDuplexHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        if exchange != nil, rescue?(error) == true {
+            exchange = nil
+            timer?.cancel()
+        }
         // Between exchanges an error, such as a missing TLS close_notify, truncates nothing.
         if exchange == nil { return context.close(promise: nil) }
         end(context, ClientError.unreachable(TLSError.reason(of: error) ?? "\(error)"))

@@ -27,8 +27,10 @@ public struct APIConfiguration: Sendable {
     public var urls: [String] = []
     /// Whether to advertise the API by DNS-SD, unless it listens only on loopback.
     public var isAnnounced = true
-    /// Whether clients on this host need a token too.
-    public var loopbackNeedsToken = false
+    /// Whether clients on this host need a token too. If not, all its users can use all records.
+    public var loopbackNeedsToken: Bool = true { didSet { isLoopbackExplicit = true } }
+    /// Whether the operator has chosen `loopbackNeedsToken`, so that a refusal is intended.
+    package var isLoopbackExplicit: Bool = false
     /// Whether addresses other than loopback may be served without TLS.
     public var allowPlaintext = false
     /// The requests per second that each client may send; 0 for no limit. Nil allows 10,000 from
@@ -184,6 +186,7 @@ public struct APIServer: Sendable {
                 logger: logger)
         }
         let publicWatcher: PublicCertificateWatcher = await loading.value
+        if !configuration.isLoopbackExplicit { await node.clients.watchLoopback() }
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask(executorPreference: node.disk.readers) {
                 await publicWatcher.run(on: node.clock)
@@ -308,7 +311,7 @@ public struct APIServer: Sendable {
             }
         }
         var encryption: HTTPServer.Encryption?
-        if let tls { encryption = { try tls.handler() } }
+        if let tls { encryption = { try tls.handler(at: $0) } }
         let server = HTTPServer(
             name: "meshd", handler: handler, executor: node.disk.readers,
             connections: audience == .operators ? nil : limits.connections, encryption: encryption

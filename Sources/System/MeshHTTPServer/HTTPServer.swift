@@ -30,7 +30,7 @@ package final class HTTPServer: Sendable {
     package static let retryAfterSeconds = 1
 
     /// Makes the channel handler that encrypts one connection.
-    package typealias Encryption = @Sendable () throws -> any ChannelHandler
+    package typealias Encryption = @Sendable (_ local: SocketAddress?) throws -> any ChannelHandler
 
     let handler: any RequestHandler
     let executor: any TaskExecutor
@@ -138,7 +138,7 @@ package final class HTTPServer: Sendable {
         // Otherwise it keeps nobody else out.
         let monitor = TransferMonitor(limitsResponses: connections != nil, onTimeout: onTimeout)
         try pipeline.addHandler(monitor)
-        if let encryption { try pipeline.addHandler(try encryption()) }
+        if let encryption { try pipeline.addHandler(try encryption(channel.localAddress)) }
         let gate: ConnectionGuard? = connections.map {
             ConnectionGuard(connections: $0, serverName: name)
         }

@@ -18,10 +18,15 @@ package struct TLSError: Error, CustomStringConvertible {
 
     package init(_ description: String) { self.description = description }
 
+    /// Whether a handshake failed because the peer's chain did not pass verification.
+    package static func isUntrusted(_ error: any Error) -> Bool {
+        "\(error)".contains("CERTIFICATE_VERIFY_FAILED")
+    }
+
     /// Explains why a peer's certificate was rejected; nil for any other error.
     package static func reason(of error: any Error) -> String? {
         #if TLS
-            if "\(error)".contains("CERTIFICATE_VERIFY_FAILED") {
+            if isUntrusted(error) {
                 return "its certificate has expired or is not signed by a trusted CA"
             }
             if let error = error as? NIOSSLExtraError, error == .failedToValidateHostname {
@@ -40,6 +45,9 @@ package struct TLSError: Error, CustomStringConvertible {
 
 /// A server's certificate and private key, which are reloaded when their files change.
 package final class ServerTLS: Sendable {
+    /// A certificate, and the names or the addresses for which it is presented.
+    package typealias Variant = (certificate: [UInt8], hosts: Set<String>)
+
     #if TLS
         private struct State {
             var context: NIOSSLContext
@@ -50,21 +58,31 @@ package final class ServerTLS: Sendable {
             var certificates: (installed: [UInt8], renewed: [UInt8]?)
             /// This takes precedence over `context`.
             var leaf: NIOSSLContext?
+            /// This takes precedence over `leaf`, for connections to these addresses.
+            var direct: (context: NIOSSLContext, addresses: Set<String>)?
         }
 
-        /// A second certificate, which all contexts offer to clients that ask for its names (SNI).
+        /// The certificates that all contexts offer to clients that ask for their names (SNI).
         private final class NamedCertificate: Sendable {
             struct Entry: Sendable {
                 let covers: @Sendable (String) -> Bool
-                let changes: NIOSSLContextConfigurationOverride
+                var changes: NIOSSLContextConfigurationOverride = .noChanges
+
+                init(_ source: TLSConfiguration, covers: @escaping @Sendable (String) -> Bool) {
+                    self.covers = covers
+                    changes.certificateChain = source.certificateChain
+                    changes.privateKey = source.privateKey
+                }
             }
 
             let entry: Mutex<Entry?> = Mutex(nil)
+            /// This counts only if `entry` lacks the name.
+            let own: Mutex<Entry?> = Mutex(nil)
 
             func changes(for host: String?) -> NIOSSLContextConfigurationOverride {
-                let current: Entry? = entry.withLock { $0 }
-                guard let host, let current, current.covers(host) else { return .noChanges }
-                return current.changes
+                guard let host else { return .noChanges }
+                let all: [Entry?] = [entry.withLock { $0 }, own.withLock { $0 }]
+                return all.compactMap(\.self).first { $0.covers(host) }?.changes ?? .noChanges
             }
         }
 
@@ -106,7 +124,7 @@ package final class ServerTLS: Sendable {
                     {
                         try Self.present(renewed, in: &new)
                     }
-                    new.leaf = state.leaf
+                    (new.leaf, new.direct) = (state.leaf, state.direct)
                     state = new
                 } catch {
                     onReloadError("\(error); keeping the previous certificate")
@@ -138,27 +156,40 @@ package final class ServerTLS: Sendable {
 
     /// Presents a certificate that `issuer` has signed, instead of the one in the file.
     ///
-    /// - Parameter leaf: the certificate and its private key, in PEM.
-    package func present(leaf: [UInt8], issuer: [UInt8]) throws {
+    /// - Parameters:
+    ///   - leaf: the certificate and its private key, in PEM.
+    ///   - byName: another such pair, for the clients that ask for one of its names.
+    ///   - direct: a certificate in DER for the key in the file, which needs no issuer. It is for
+    ///     the other clients that connect to one of its addresses.
+    package func present(leaf: [UInt8], issuer: [UInt8], byName: Variant?, direct: Variant?) throws
+    {
         #if TLS
             try state.withLock { state in
-                let chain: [NIOSSLCertificate] = [
-                    try NIOSSLCertificate(bytes: leaf, format: .pem),
-                    try NIOSSLCertificate(bytes: issuer, format: .der),
-                ]
-                var configuration: TLSConfiguration = state.configuration
-                configuration.certificateChain = chain.map { .certificate($0) }
-                configuration.privateKey = .privateKey(
-                    try NIOSSLPrivateKey(bytes: leaf, format: .pem))
-                state.leaf = try NIOSSLContext(configuration: configuration)
+                let base: TLSConfiguration = state.configuration
+                let context = try NIOSSLContext(configuration: base.presenting(leaf, under: issuer))
+                let own: NamedCertificate.Entry? = try byName.map { pem, names in
+                    NamedCertificate.Entry(try base.presenting(pem, under: issuer)) {
+                        names.contains($0.lowercased())
+                    }
+                }
+                state.direct = try direct.map { der, addresses in
+                    var configuration: TLSConfiguration = base
+                    configuration.certificateChain = [
+                        .certificate(try NIOSSLCertificate(bytes: der, format: .der))
+                    ]
+                    return (try NIOSSLContext(configuration: configuration), addresses)
+                }
+                state.leaf = context
+                named.own.withLock { $0 = own }
             }
         #endif
     }
 
-    /// Ends the effect of `present(leaf:issuer:)`.
+    /// Ends the effect of `present(leaf:issuer:byName:direct:)`.
     package func removeLeaf() {
         #if TLS
-            state.withLock { $0.leaf = nil }
+            state.withLock { ($0.leaf, $0.direct) = (nil, nil) }
+            named.own.withLock { $0 = nil }
         #endif
     }
 
@@ -178,10 +209,7 @@ package final class ServerTLS: Sendable {
             configuration.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: key, format: .pem))
             // A context rejects now what would otherwise fail in each handshake.
             _ = try NIOSSLContext(configuration: configuration)
-            var changes = NIOSSLContextConfigurationOverride()
-            changes.certificateChain = configuration.certificateChain
-            changes.privateKey = configuration.privateKey
-            let entry = NamedCertificate.Entry(covers: covers, changes: changes)
+            let entry = NamedCertificate.Entry(configuration, covers: covers)
             named.entry.withLock { $0 = entry }
         #endif
     }
@@ -194,9 +222,16 @@ package final class ServerTLS: Sendable {
     }
 
     /// Creates the channel handler that encrypts a new connection.
-    package func handler() throws(TLSError) -> any ChannelHandler {
+    package func handler(at local: SocketAddress?) throws(TLSError) -> any ChannelHandler {
         #if TLS
-            NIOSSLServerHandler(context: state.withLock { $0.leaf ?? $0.context })
+            let address = String((local?.ipAddress ?? "").trimmingPrefix("::ffff:"))
+            let context: NIOSSLContext = state.withLock { state in
+                if let (context, addresses) = state.direct, addresses.contains(address) {
+                    return context
+                }
+                return state.leaf ?? state.context
+            }
+            return NIOSSLServerHandler(context: context)
         #else
             throw .notBuilt
         #endif
@@ -213,6 +248,18 @@ package final class ServerTLS: Sendable {
 }
 
 #if TLS
+    extension TLSConfiguration {
+        fileprivate func presenting(_ pem: [UInt8], under issuer: [UInt8]) throws -> Self {
+            var result: TLSConfiguration = self
+            result.certificateChain = [
+                .certificate(try NIOSSLCertificate(bytes: pem, format: .pem)),
+                .certificate(try NIOSSLCertificate(bytes: issuer, format: .der)),
+            ]
+            result.privateKey = .privateKey(try NIOSSLPrivateKey(bytes: pem, format: .pem))
+            return result
+        }
+    }
+
     extension ServerTLS {
         private static func read(_ certificate: String, _ key: String, named: NamedCertificate)
             throws(TLSError) -> State

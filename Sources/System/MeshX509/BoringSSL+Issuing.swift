@@ -4,6 +4,10 @@
     internal import CNIOBoringSSL
 
     extension BoringSSL {
+        /// The extension for `X509Certificate.enclosed`. Microsoft offers this arc for any GUID.
+        private static let enclosure: String =
+            "1.2.840.113556.1.8000.2554.42199.41453.3489.17104.37694.2266359.43090"
+
         /// The public key is a SubjectPublicKeyInfo in DER.
         static func newKey() throws -> (pem: [UInt8], publicKey: [UInt8]) {
             let pair: OpaquePointer? = EC_KEY_new_by_curve_name(NID_X9_62_prime256v1)
@@ -25,8 +29,14 @@
         /// Without an `issuer`, the certificate is self-signed and `publicKey` is ignored.
         static func certify(
             _ publicKey: [UInt8], as profile: CertificateProfile, named name: String,
-            validity: ClosedRange<Int64>, serial: UInt64, issuer: [UInt8]?, key pem: [UInt8]
+            validity: ClosedRange<Int64>, serial: UInt64, issuer: [UInt8]?, key pem: [UInt8],
+            enclosing enclosed: [UInt8]? = nil
         ) throws -> [UInt8] {
+            var extensions: [(name: String, value: String)] = profile.extensions
+            if let enclosed {
+                let hex: [String] = enclosed.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }
+                extensions.append((enclosure, "DER:" + hex.joined()))
+            }
             let key: OpaquePointer = try privateKey(pem)
             defer { EVP_PKEY_free(key) }
             func create(for subjectKey: OpaquePointer, by issuer: OpaquePointer?) throws -> [UInt8]
@@ -45,7 +55,7 @@
                 else { throw X509Error("cannot create a certificate for '\(name)'") }
                 var context = X509V3_CTX()
                 X509V3_set_ctx(&context, issuer ?? x509, x509, nil, nil, 0)
-                for (name, value) in profile.extensions {
+                for (name, value) in extensions {
                     let field: OpaquePointer? = X509V3_EXT_nconf(nil, &context, name, value)
                     defer { X509_EXTENSION_free(field) }
                     guard field != nil, X509_add_ext(x509, field, -1) == 1 else {
@@ -91,13 +101,25 @@
                 })
         }
 
+        static func enclosed(in x509: OpaquePointer) -> [UInt8]? {
+            let name: OpaquePointer? = OBJ_txt2obj(enclosure, 1)
+            defer { ASN1_OBJECT_free(name) }
+            guard let field = X509_get_ext(x509, X509_get_ext_by_OBJ(x509, name, -1)) else {
+                return nil
+            }
+            return bytes(of: X509_EXTENSION_get_data(field))
+        }
+
+        private static func bytes(of string: UnsafePointer<ASN1_STRING>?) -> [UInt8] {
+            Array(
+                UnsafeBufferPointer(
+                    start: ASN1_STRING_get0_data(string), count: Int(ASN1_STRING_length(string))))
+        }
+
         private static func names(_ list: [GENERAL_NAME]) -> NameSet {
             var names = NameSet()
             for name in list where name.type == GEN_DNS || name.type == GEN_IPADD {
-                let bytes: [UInt8] = Array(
-                    UnsafeBufferPointer(
-                        start: ASN1_STRING_get0_data(name.d.ia5),
-                        count: Int(ASN1_STRING_length(name.d.ia5))))
+                let bytes: [UInt8] = Self.bytes(of: name.d.ia5)
                 if name.type == GEN_DNS {
                     names.domains.insert(String(decoding: bytes, as: UTF8.self).lowercased())
                     continue
@@ -133,7 +155,8 @@
 
         static func certify(
             _ publicKey: [UInt8], as profile: CertificateProfile, named name: String,
-            validity: ClosedRange<Int64>, serial: UInt64, issuer: [UInt8]?, key pem: [UInt8]
+            validity: ClosedRange<Int64>, serial: UInt64, issuer: [UInt8]?, key pem: [UInt8],
+            enclosing enclosed: [UInt8]? = nil
         ) throws -> [UInt8] { throw missing }
     }
 #endif

@@ -28,6 +28,7 @@
                     notBefore: notBefore, notAfter: notAfter,
                     profile: profile, subjectNames: subjectNames(of: x509),
                     hasCriticalConstraints: hasCriticalConstraints(x509),
+                    enclosed: enclosed(in: x509),
                     serial: isShort ? serial : nil,
                     publicKey: try encode { i2d_X509_PUBKEY(X509_get_X509_PUBKEY(x509), &$0) },
                     fixedFields: try encode { i2d_re_X509_tbs(x509, &$0) })

@@ -57,9 +57,15 @@ package struct CertificateSigner: Sendable {
         _ publicKey: [UInt8], as profile: CertificateProfile, named name: String,
         validity: ClosedRange<Int64>, serial: UInt64 = .random(in: 1 ... .max)
     ) throws -> X509Certificate {
-        try X509Certificate(
+        var enclosed: [UInt8]?
+        if case .issuer(_, let hosts) = profile, profile.constrainsAddresses {
+            enclosed = try certify(
+                publicKey, as: .server(hosts), named: "Holdfast server", validity: validity
+            ).der
+        }
+        return try X509Certificate(
             der: try BoringSSL.certify(
                 publicKey, as: profile, named: name, validity: validity, serial: serial,
-                issuer: certificate.der, key: key))
+                issuer: certificate.der, key: key, enclosing: enclosed))
     }
 }

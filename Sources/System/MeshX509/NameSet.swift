@@ -81,6 +81,13 @@ package struct NameSet: Hashable, Sendable {
         return result
     }
 
+    /// The addresses and blocks.
+    package var addresses: NameSet {
+        var result: NameSet = self
+        result.domains = []
+        return result
+    }
+
     /// The entries without the malformed names, which version 0.4.0 accepted.
     package var wellFormed: NameSet {
         var result: NameSet = self

@@ -38,10 +38,8 @@ struct TicketProvisioner {
         let rules = TicketCertificates(authority: signer.certificate)
         let names = try SiteNames(declared: declared.state.declared("site", for: .site(site)))
         if let warning = rules.shortfall(for: names) { warnings.insert(warning) }
-        let profile: CertificateProfile = rules.profile(for: names)
-        if profile.constrainsAddresses { warnings.insert(TicketCertificates.networksWarning) }
         return try signer.issue(
-            profile,
+            try rules.profile(for: names),
             named: TicketCertificates.commonName(site: site, node: node),
             validity: try rules.validity(now: Int64(SigningClock.now / 1000))
         ).pem

@@ -7,13 +7,16 @@ import MeshX509
 struct ReissueAuthority: ParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "reissue-authority",
-        abstract: "Write a TLS authority certificate that permits more than tls.crt.",
+        abstract: "Write another certificate for the TLS authority, with other limits.",
         discussion: """
             The new certificate lets servers certify their own addresses, which an authority from \
             version 0.3.0 or earlier forbids. Unlike one from version 0.4.0, it suits Mbed TLS \
             and has no malformed names. It has the same key, so existing certificates stay valid. \
             Replace the old one on every device first. Then copy it to tls.crt in the key \
             directory, and run 'meshctl fleet apply' to renew the sites' intermediates.
+
+            An authority that may certify any website is limited to private names, the domains of \
+            the fleet file's hosts, and those of --permit.
 
             Example:
               meshctl site reissue-authority --permit acme.example --out new.crt
@@ -28,6 +31,12 @@ struct ReissueAuthority: ParsableCommand {
         let folder: KeyDirectory = try keys.folder()
         let pem: [UInt8] = try TLSAuthority.reissue(
             in: folder, adding: try NameSet(checking: permit))
+        if try TLSAuthority.constraints(in: folder) == nil {
+            let domains: [String] = try X509Certificate(pem: pem).profile.names.entries
+            try Consent.require([
+                "devices with the new certificate will reject every name outside \(domains.joined(separator: " ")); add others with --permit"
+            ])
+        }
         try DataDirectory.write(pem, to: out, mode: 0o644)
         Console.report(
             "wrote \(out); once every device trusts it, copy it to \(folder.path)/tls.crt and run 'meshctl fleet apply'"

@@ -29,7 +29,8 @@ struct SiteCommand: AsyncParsableCommand {
 
                 The first call creates a certificate authority in the key directory: tls.key and \
                 tls.crt. Configure clients and browsers to trust tls.crt. tls.key can impersonate \
-                any server, so it is encrypted if the directory has a passphrase.
+                any server, so it is encrypted if the directory has a passphrase. It certifies \
+                only addresses, private names such as .internal, and the domains of these hosts.
 
                 On each server, set http.tls.certificate to SITE.crt and http.tls.key to SITE.key. \
                 Servers load replaced files automatically. 'meshctl site renew-certificates' renews the \
@@ -69,7 +70,14 @@ struct SiteCommand: AsyncParsableCommand {
         func run() async throws {
             if let server { return try await issue(for: server) }
             let folder = try keys.folder()
-            let authority = try TLSAuthority(folder)
+            let declared = try DeclaredSites(in: folder, merging: FleetState())
+            let isNew: Bool = !folder.hasFile("tls.key")
+            let authority = try TLSAuthority(
+                folder, plan: try AuthorityPlan(for: declared.state, hosts: hosts))
+            if isNew, let limits = try TLSAuthority.constraints(in: folder) {
+                Console.report(
+                    "created a TLS authority for \(limits.entries.joined(separator: " "))")
+            }
             let names = try NameSet(
                 checking: hosts + ["localhost", "127.0.0.1"] + (await announcedHosts()))
             let file = "\(out)/\(site)"

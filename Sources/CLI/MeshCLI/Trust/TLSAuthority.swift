@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import FoundationEssentials
+import MeshAPI
+import MeshClient
 import MeshCrypto
 import MeshIdentity
 import MeshTrust
@@ -15,8 +17,8 @@ struct TLSAuthority {
 
     /// Opens the authority in a key directory, and creates it on first use.
     ///
-    /// - Parameter constraints: what a new authority may certify. By default, that is everything.
-    init(_ folder: KeyDirectory, constraints: NameSet = NameSet()) throws {
+    /// - Parameter plan: what a new authority may certify, unless `tls.crt` has limits to keep.
+    init(_ folder: KeyDirectory, plan: AuthorityPlan) throws {
         self.folder = folder
         // Reading the root document fails for a mistyped path, before any key is written there.
         let root: RootDocument = try folder.root()
@@ -26,15 +28,18 @@ struct TLSAuthority {
         // The version orders a mesh's authorities, so a long name must leave room for it.
         let suffix: String = root.version > 1 ? " \(root.version)" : ""
         let name = String("Holdfast CA for \(root.name)".prefix(64 - suffix.count))
+        let kept: NameSet? = folder.hasFile("tls.crt") ? try Self.constraints(in: folder) : nil
         let signer = try CertificateSigner(
-            named: name + suffix, constraints: constraints, now: Self.now, days: Self.days)
+            named: name + suffix, constraints: kept ?? plan.constraints, now: Self.now,
+            days: Self.days)
         try folder.write(try signer.certificate.pem, "tls.crt")
         try folder.writeSecret(signer.key, "tls.key")
     }
 
     /// Creates another authority for the same domains, if the mesh uses one. The old one moves to a
     /// subdirectory, from which it can renew the certificates that are not replaced yet.
-    static func replace(in folder: KeyDirectory, fleet: FleetState) throws {
+    static func replace(in folder: KeyDirectory, fleet: FleetState, client: NodeClient) async throws
+    {
         let files: [String] = ["tls.key", "tls.crt"].filter(folder.hasFile)
         let sites: Set<String> = FleetMemory(fleet).sites
         guard !files.isEmpty || !sites.isEmpty else { return }
@@ -46,24 +51,48 @@ struct TLSAuthority {
             return Console.report(
                 "! this build has no TLS; any TLS authority stays valid \(remedy)")
         }
-        let hosts: [String] = try sites.flatMap { (site: String) -> Set<String> in
-            try SiteNames(declared: fleet.declared("site", for: .site(site))).hosts.domains
+        var hosts: [String] = []
+        if folder.hasFile("tls.crt"), try constraints(in: folder) == nil {
+            hosts = try await certifiedNames(in: folder, at: client)
         }
-        var constraints: NameSet = try AuthorityPlan(domains: [], hosts: hosts).constraints
-        if folder.hasFile("tls.crt") {
-            constraints = try certificate(in: folder).profile.names.wellFormed
-        }
-        let version: UInt32 = try folder.root().version
-        let retired: String = "\(folder.path)/tls-retired-\(version)"
+        let plan = try AuthorityPlan(for: fleet, hosts: hosts)
+        let retired = KeyDirectory("\(folder.path)/tls-retired-\(try folder.root().version)")
         for file in files {
-            try FileManager.default.createPrivateDirectory(retired)
-            try KeyDirectory(retired).write(try folder.read(file), file)
-            try FileManager.default.removeItem(atPath: "\(folder.path)/\(file)")
+            try FileManager.default.createPrivateDirectory(retired.path)
+            try retired.write(try folder.read(file), file)
         }
-        _ = try TLSAuthority(folder, constraints: constraints)
+        // tls.crt stays until the new one overwrites it, so that its limits outlast any failure.
+        if folder.hasFile("tls.key") {
+            try FileManager.default.removeItem(atPath: "\(folder.path)/tls.key")
+        }
+        _ = try TLSAuthority(folder, plan: plan)
         Console.report(
             "! created a new TLS authority. If devices trust an earlier one, they accept it until you give them \(folder.path)/tls.crt, give each server a new certificate, and remove the old authority from them; 'meshctl site renew-certificates --dry-run' lists the servers that are left"
         )
+    }
+
+    /// Nil if the authority may certify any website.
+    static func constraints(in folder: KeyDirectory) throws -> NameSet? {
+        let names: NameSet = try certificate(in: folder).profile.names.wellFormed
+        return names.domains.isEmpty ? nil : names
+    }
+
+    /// The names in the certificates that members have from this authority.
+    private static func certifiedNames(in folder: KeyDirectory, at client: NodeClient) async throws
+        -> [String]
+    {
+        let authority: X509Certificate = try certificate(in: folder)
+        var (names, after): ([String], String?) = ([], nil)
+        repeat {
+            let page: TLSCertificatesView = try await client.tlsCertificates(after: after)
+            for bytes in page.sites.flatMap(\.servers).compactMap(\.certificates) {
+                guard let own = try? X509Certificate(der: Array(bytes)), own.isSigned(by: authority)
+                else { continue }
+                names += own.subjectNames.wellFormed.domains
+            }
+            after = page.next
+        } while after != nil
+        return names
     }
 
     static func certificate(in folder: KeyDirectory) throws -> X509Certificate {
@@ -98,13 +127,17 @@ struct TLSAuthority {
     }
 
     /// Signs another certificate for the authority's key and name, which may sign issuers and
-    /// these further names. It keeps the present names, unless they are malformed.
+    /// these further names. It keeps the present names, unless they are malformed. An authority
+    /// without limits gets those of a new one.
     static func reissue(in folder: KeyDirectory, adding names: NameSet) throws -> [UInt8] {
         let old: CertificateSigner = try signer(in: folder)
         guard let name = old.certificate.commonName, name.hasPrefix("Holdfast CA for ") else {
             throw Failure("meshctl did not create \(folder.path)/tls.crt, so it cannot reissue it")
         }
-        let constraints: NameSet = old.certificate.profile.names.wellFormed
+        let declared = try DeclaredSites(in: folder, merging: FleetState())
+        let constraints: NameSet =
+            try Self.constraints(in: folder)
+            ?? AuthorityPlan(for: declared.state, domains: Array(names.domains)).constraints
         let wider: NameSet = constraints.union(names.subtracting(names.permitted(by: constraints)))
         return try CertificateSigner(
             named: name, constraints: wider, key: old.key, now: now, days: days

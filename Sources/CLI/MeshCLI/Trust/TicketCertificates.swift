@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshAPI
 import MeshCore
 import MeshCrypto
 import MeshX509
@@ -8,8 +9,9 @@ import MeshX509
 struct SiteNames {
     let hosts: NameSet
     /// This has all of `local`, because a server's DNS-SD name is unknown until it joins.
-    /// Addresses are constrained only on request, because some clients cannot verify that.
+    /// It has addresses only if the site declares networks, and `0.0.0.0/0` is not among them.
     let constraints: NameSet
+    let declaresNetworks: Bool
 
     init(declared values: [String: String]) throws {
         func list(_ key: String) -> [String] {
@@ -19,16 +21,20 @@ struct SiteNames {
         // Version 0.4.0 may have declared a malformed host.
         let valid: [String] = list("hosts").filter { SubjectAltName($0) != nil }
         hosts = try NameSet(checking: valid + ["localhost", "127.0.0.1", "::1"])
+        declaresNetworks = !networks.isEmpty
+        let isLimited: Bool = declaresNetworks && !networks.contains("0.0.0.0/0")
         constraints = try NameSet(
-            checking: ["local"]
-                + (networks.isEmpty ? Array(hosts.domains) : hosts.entries + networks))
+            checking: ["local"] + (isLimited ? hosts.entries + networks : Array(hosts.domains)))
     }
 }
 
 /// Decides what the TLS certificate in a server's ticket says, within the limits of the authority.
 struct TicketCertificates {
-    static let networksWarning: String =
-        "clients built on BoringSSL (Dart, Flutter, the Swift client, meshctl --url and meshbridge) reject the certificates of a site with 'networks'"
+    /// No public server has an address in these.
+    private static let privateNetworks: [String] = [
+        "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12",
+        "192.168.0.0/16", "fc00::/7",
+    ]
     private static let lifetime: Int64 = 820 * 86_400
 
     let authority: X509Certificate
@@ -46,11 +52,20 @@ struct TicketCertificates {
                 + Hex.encode(Array(Blake2b.hash(Array(name.utf8)).array.prefix(16)))
     }
 
-    func profile(for site: SiteNames) -> CertificateProfile {
+    /// - Parameter original: the certificate to renew. If it may certify any address, only
+    ///   declared networks end that: its server and its clients may be too old for the limit.
+    func profile(for site: SiteNames, renewing original: X509Certificate? = nil) throws
+        -> CertificateProfile
+    {
         let limit: NameSet = authority.profile.names
         let hosts: NameSet = site.hosts.permitted(by: limit)
-        return allowsIssuers
-            ? .issuer(site.constraints.permitted(by: limit), hosts: hosts) : .server(hosts)
+        guard allowsIssuers else { return .server(hosts) }
+        var names: NameSet = site.constraints
+        if !site.declaresNetworks, original?.profile.certifiesAnyAddress != true {
+            names = names.union(hosts).union(try NameSet(checking: Self.privateNetworks))
+        }
+        let aliases = try NameSet(checking: names.addresses.entries.flatMap(AddressName.all))
+        return .issuer(names.union(aliases).permitted(by: limit), hosts: hosts)
     }
 
     /// The period ends after that of the `previous` certificate, so that servers prefer it.

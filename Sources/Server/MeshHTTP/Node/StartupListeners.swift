@@ -27,7 +27,7 @@ struct StartupListeners: Sendable {
         guard audience != .monitors,
             let tls = try RenewableTLS(configuration, logger: logger)?.presented
         else { return nil }
-        return { @Sendable in try tls.handler() }
+        return { @Sendable local in try tls.handler(at: local) }
     }
 
     /// The socket is made private only after binding, so the handler must not trust its clients.

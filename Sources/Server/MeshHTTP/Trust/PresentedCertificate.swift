@@ -3,6 +3,7 @@
 internal import FoundationEssentials
 internal import Logging
 internal import Mesh
+internal import MeshAPI
 internal import MeshTLS
 internal import MeshX509
 internal import NIOCore
@@ -53,9 +54,9 @@ final class PresentedCertificate: Sendable {
     }
 
     /// Creates the channel handler that encrypts a new connection.
-    func handler() throws -> any ChannelHandler {
+    func handler(at local: SocketAddress?) throws -> any ChannelHandler {
         refresh()
-        return try tls.handler()
+        return try tls.handler(at: local)
     }
 
     /// Follows the files, the renewal and the addresses. After a failure the old certificate stays.
@@ -84,13 +85,7 @@ final class PresentedCertificate: Sendable {
         if source.isFromTicket, case .issuer(let constraints, let hosts) = source.profile {
             let wanted: NameSet = try subjects(besides: hosts, within: constraints)
             if source == state.source, wanted == state.leaf?.subjectNames { return }
-            let signer = CertificateSigner(
-                certificate: source, key: Array(try Data(contentsOf: URL(filePath: keyFile))))
-            let (leaf, pem) = try signer.issue(
-                .server(wanted), named: "Holdfast server",
-                validity: min(source.notBefore, source.notAfter)...source.notAfter)
-            try tls.present(leaf: pem, issuer: source.der)
-            state.leaf = leaf
+            state.leaf = try present(wanted, under: source)
             logger.log(
                 .certificateRenewed, "Issued a TLS certificate",
                 metadata: ["names": "\(wanted.entries.joined(separator: ","))"])
@@ -100,6 +95,33 @@ final class PresentedCertificate: Sendable {
         }
         state.source = source
         names.all = (state.leaf ?? source).subjectNames.domains.subtracting(["localhost"]).sorted()
+    }
+
+    /// BoringSSL rejects a certificate with any address below an issuer that constrains addresses.
+    /// So a client that asks for a name gets one without addresses, and a client of a declared
+    /// address gets the authority's own.
+    private func present(_ wanted: NameSet, under issuer: X509Certificate) throws -> X509Certificate
+    {
+        let signer = CertificateSigner(
+            certificate: issuer, key: Array(try Data(contentsOf: URL(filePath: keyFile))))
+        func issue(_ names: NameSet) throws -> (certificate: X509Certificate, pem: [UInt8]) {
+            try signer.issue(
+                .server(names), named: "Holdfast server",
+                validity: min(issuer.notBefore, issuer.notAfter)...issuer.notAfter)
+        }
+        var byName: ServerTLS.Variant?
+        if issuer.profile.constrainsAddresses,
+            let all = NameSet(wanted.domains + wanted.addresses.entries.flatMap(AddressName.all))
+        {
+            let names: NameSet = all.permitted(by: issuer.profile.names)
+            byName = (try issue(names).pem, names.domains)
+        }
+        let direct: ServerTLS.Variant? = issuer.enclosed.map {
+            ($0, Set(issuer.subjectNames.addresses.entries))
+        }
+        let (leaf, pem) = try issue(wanted)
+        try tls.present(leaf: pem, issuer: issuer.der, byName: byName, direct: direct)
+        return leaf
     }
 
     /// Clients reject the whole certificate if one of its names is outside the constraints.
