@@ -42,65 +42,31 @@ def refusal(centre, *arguments):
 
 def piped(centre, *arguments, **streams):
     command = [centre.sandbox.programs / "meshctl", *arguments]
-    return subprocess.run(
-        command,
-        cwd=centre.sandbox.path,
-        env=centre.sandbox.env,
-        check=True,
-        timeout=120,
-        **streams,
-    )
+    return subprocess.run(command, cwd=centre.sandbox.path, env=centre.sandbox.env, check=True, timeout=120, **streams)
 
 
 class TestDefaultBackup:
     def test_it_shows_no_record_or_key(self, centre):
         data = (centre.sandbox.path / "first").read_bytes()
-        secrets = [
-            (centre.data / name).read_bytes()
-            for name in ("node.key", "link.key", "mesh.secret")
-        ]
-        assert [
-            secret for secret in [RECIPE.encode(), *secrets] if secret in data
-        ] == []
+        secrets = [(centre.data / name).read_bytes() for name in ("node.key", "link.key", "mesh.secret")]
+        assert [secret for secret in [RECIPE.encode(), *secrets] if secret in data] == []
 
     @pytest.mark.parametrize("names", [["enrol.key"], ["root-1.key", "root-3.key"]])
     def test_the_specification_and_meshctl_open_it(self, centre, names):
         folder = centre.sandbox.path
-        command = [
-            sys.executable,
-            ENVELOPE,
-            "unseal",
-            *(folder / "laptop" / name for name in names),
-        ]
-        archive = subprocess.check_output(
-            command, input=(folder / "first").read_bytes()
-        )
-        assert (
-            RECIPE.encode() in archive
-            and (centre.data / "backup.key").read_bytes() not in archive
-        )
-        decrypted = piped(
-            centre,
-            "restore",
-            "first",
-            "--decrypt",
-            keys_with(centre, *names),
-            stdout=subprocess.PIPE,
-        )
+        command = [sys.executable, ENVELOPE, "unseal", *(folder / "laptop" / name for name in names)]
+        archive = subprocess.check_output(command, input=(folder / "first").read_bytes())
+        assert RECIPE.encode() in archive and (centre.data / "backup.key").read_bytes() not in archive
+        decrypted = piped(centre, "restore", "first", "--decrypt", keys_with(centre, *names), stdout=subprocess.PIPE)
         assert decrypted.stdout == archive
 
     def test_without_enough_keys_the_refusal_names_them(self, centre):
         for keys in ([], [keys_with(centre, "root-2.key", "revoke.key")]):
             message = refusal(centre, "restore", "first", NOWHERE, *keys)
-            assert (
-                "hq/centre of mesh 'test'" in message
-                and "the enrol key, or 2 of 3 root keys" in message
-            )
+            assert "hq/centre of mesh 'test'" in message and "the enrol key, or 2 of 3 root keys" in message
         assert not (centre.sandbox.path / "another-host").exists()
         centre.ctl("mesh", "create", "foreign", "--name=other")
-        assert "another mesh ('other')" in refusal(
-            centre, "restore", "first", "--verify", "--keys=foreign"
-        )
+        assert "another mesh ('other')" in refusal(centre, "restore", "first", "--verify", "--keys=foreign")
 
     def test_its_host_needs_no_key_directory(self, centre):
         assert "is intact" in centre.ctl("restore", "first", "--verify").stdout
@@ -109,46 +75,21 @@ class TestDefaultBackup:
         assert centre.ctl("get", "menu", "soup").stdout == RECIPE
 
     def test_another_host_checks_only_that_it_is_whole(self, centre):
-        data = piped(
-            centre, "backup", "-", f"--data={centre.data}", stdout=subprocess.PIPE
-        ).stdout
-        verified = piped(
-            centre,
-            "restore",
-            "-",
-            "--verify",
-            NOWHERE,
-            input=data,
-            stdout=subprocess.PIPE,
-        )
+        data = piped(centre, "backup", "-", f"--data={centre.data}", stdout=subprocess.PIPE).stdout
+        verified = piped(centre, "restore", "-", "--verify", NOWHERE, input=data, stdout=subprocess.PIPE)
         assert b"is whole, but was not decrypted" in verified.stdout
-        flipped = [
-            data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]
-            for at in (70, 300, 70_000, len(data) - 1)
-        ]
-        for damaged in [
-            data[:27],
-            data[:100],
-            data[:70_000],
-            data[:-1],
-            data + b"x",
-            *flipped,
-        ]:
+        flipped = [data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :] for at in (70, 300, 70_000, len(data) - 1)]
+        for damaged in [data[:27], data[:100], data[:70_000], data[:-1], data + b"x", *flipped]:
             (centre.sandbox.path / "damaged").write_bytes(damaged)
             for place in ([NOWHERE], []):
                 message = refusal(centre, "restore", "damaged", "--verify", *place)
                 assert "is corrupt" in message or "is truncated" in message
 
     def test_a_new_host_is_restored_while_the_keys_stay_on_the_laptop(self, centre):
-        archive, copy = (
-            centre.sandbox.path / "decrypted",
-            Server(centre.sandbox, "copy"),
-        )
+        archive, copy = (centre.sandbox.path / "decrypted", Server(centre.sandbox, "copy"))
         with archive.open("wb") as output:
             archive.chmod(0o644)
-            piped(
-                centre, "restore", "first", "--decrypt", "--keys=laptop", stdout=output
-            )
+            piped(centre, "restore", "first", "--decrypt", "--keys=laptop", stdout=output)
         assert stat.S_IMODE(archive.stat().st_mode) == 0o600
         piped(centre, "restore", "-", f"--data={copy.data}", input=archive.read_bytes())
         copy.start()
@@ -166,20 +107,11 @@ class TestDefaultBackup:
             assert "node.key" in archive.getnames()
 
     def test_a_retired_key_opens_only_earlier_backups(self, centre):
-        shutil.copytree(
-            centre.sandbox.path / "laptop",
-            centre.sandbox.path / "stolen",
-            copy_function=shutil.copy,
-        )
+        shutil.copytree(centre.sandbox.path / "laptop", centre.sandbox.path / "stolen", copy_function=shutil.copy)
         for name in ("root-2.key", "root-3.key"):
             (centre.sandbox.path / "stolen" / name).unlink()
         centre.ctl("keys", "rotate", "enrol", "--keys=laptop", "--confirm=test")
         centre.ctl("backup", "second")
-        assert "keys of version 2" in refusal(
-            centre, "restore", "second", "--verify", "--keys=stolen"
-        )
+        assert "keys of version 2" in refusal(centre, "restore", "second", "--verify", "--keys=stolen")
         for name in ("first", "second"):
-            assert (
-                "is intact"
-                in centre.ctl("restore", name, "--verify", "--keys=laptop").stdout
-            )
+            assert "is intact" in centre.ctl("restore", name, "--verify", "--keys=laptop").stdout

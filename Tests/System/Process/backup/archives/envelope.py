@@ -21,12 +21,8 @@ PASSPHRASE = sys.argv[2].encode()
 def decrypt(data):
     sealed, header, boxes = data[28:138], data[138:162], data[162:]
     passes, kibibytes = struct.unpack("<II", sealed[14:22])
-    wrapping = nacl.pwhash.argon2id.kdf(
-        32, PASSPHRASE, sealed[22:38], passes, kibibytes << 10
-    )
-    return open_stream(
-        nacl.secret.SecretBox(wrapping).decrypt(sealed[38:]), header, boxes
-    )
+    wrapping = nacl.pwhash.argon2id.kdf(32, PASSPHRASE, sealed[22:38], passes, kibibytes << 10)
+    return open_stream(nacl.secret.SecretBox(wrapping).decrypt(sealed[38:]), header, boxes)
 
 
 def product(left, right):
@@ -42,24 +38,15 @@ def combine(shares):
     for point, share in shares.items():
         weight = 1
         for other in shares.keys() - {point}:
-            weight = product(
-                weight,
-                next(q for q in range(256) if product(q, other ^ point) == other),
-            )
-        secret = bytes(
-            total ^ product(byte, weight)
-            for total, byte in zip(secret, share, strict=True)
-        )
+            weight = product(weight, next(q for q in range(256) if product(q, other ^ point) == other))
+        secret = bytes(total ^ product(byte, weight) for total, byte in zip(secret, share, strict=True))
     return secret
 
 
 def unseal(data):
     assert data[:28] == b"holdfast-encrypted-backup-2\n"
     assert hashlib.blake2b(data[:-32], digest_size=32).digest() == data[-32:]
-    keys = dict(
-        sodium.crypto_sign_seed_keypair(Path(path).read_bytes())
-        for path in sys.argv[2:]
-    )
+    keys = dict(sodium.crypto_sign_seed_keypair(Path(path).read_bytes()) for path in sys.argv[2:])
     end = 30 + int.from_bytes(data[28:30], "little")
     holders = io.BytesIO(data[68 + int.from_bytes(data[66:68], "little") : end])
     while group := holders.read(3):
@@ -68,13 +55,9 @@ def unseal(data):
             public, box = holders.read(32), holders.read(80)
             if public in keys:
                 secret = sodium.crypto_sign_ed25519_sk_to_curve25519(keys[public])
-                shares[point] = sodium.crypto_box_seal_open(
-                    box, sodium.crypto_scalarmult_base(secret), secret
-                )
+                shares[point] = sodium.crypto_box_seal_open(box, sodium.crypto_scalarmult_base(secret), secret)
         if len(shares) >= group[1]:
-            return open_stream(
-                combine(shares), data[end : end + 24], data[end + 24 : -32]
-            )
+            return open_stream(combine(shares), data[end : end + 24], data[end + 24 : -32])
     sys.exit("too few keys")
 
 
@@ -82,18 +65,13 @@ def open_stream(key, header, boxes):
     state = sodium.crypto_secretstream_xchacha20poly1305_state()
     sodium.crypto_secretstream_xchacha20poly1305_init_pull(state, header, key)
     pull = sodium.crypto_secretstream_xchacha20poly1305_pull
-    return b"".join(
-        pull(state, boxes[start : start + BOX])[0]
-        for start in range(0, len(boxes), BOX)
-    )
+    return b"".join(pull(state, boxes[start : start + BOX])[0] for start in range(0, len(boxes), BOX))
 
 
 def encrypt(archive):
     """Encrypt with the cheapest key derivation."""
     key, salt = os.urandom(32), os.urandom(16)
-    box = nacl.secret.SecretBox(
-        nacl.pwhash.argon2id.kdf(32, PASSPHRASE, salt, 1, 8192)
-    ).encrypt(key)
+    box = nacl.secret.SecretBox(nacl.pwhash.argon2id.kdf(32, PASSPHRASE, salt, 1, 8192)).encrypt(key)
     state = sodium.crypto_secretstream_xchacha20poly1305_state()
     output = MAGIC + b"mesh-sealed-1\n" + struct.pack("<II", 1, 8) + salt + bytes(box)
     output += sodium.crypto_secretstream_xchacha20poly1305_init_push(state, key)
@@ -106,7 +84,5 @@ def encrypt(archive):
 
 
 sys.stdout.buffer.write(
-    {"encrypt": encrypt, "decrypt": decrypt, "unseal": unseal}[sys.argv[1]](
-        sys.stdin.buffer.read()
-    )
+    {"encrypt": encrypt, "decrypt": decrypt, "unseal": unseal}[sys.argv[1]](sys.stdin.buffer.read())
 )
