@@ -62,7 +62,7 @@ struct BackupCommand: AsyncParsableCommand {
         do {
             try await client.confirmBackup()
         } catch {
-            Console.report("! the backup is complete, but the server did not record it: \(error)")
+            Console.warn("the backup is complete, but the server did not record it: \(error)")
         }
     }
 

@@ -15,7 +15,7 @@ struct BackupCoverage {
     func reportGap(selecting site: String) {
         guard site != ticket.defaultSite else { return }
         guard let range = ticket.servedRange else {
-            return Console.report("! the backup holds only what the site \(ticket.site) receives")
+            return Console.warn("the backup holds only what the site \(ticket.site) receives")
         }
         guard site == "*" ? range != .all : !range.contains(site: site) else { return }
         let (low, high): (UInt16, UInt16) = (range.slots.lowerBound, range.slots.upperBound)
@@ -23,8 +23,8 @@ struct BackupCoverage {
         if low > 0 { others.append(SiteRange(0...(low - 1))) }
         if high < UInt16.max { others.append(SiteRange((high + 1)...UInt16.max)) }
         let missing: String = others.map(\.description).joined(separator: ", ")
-        Console.report(
-            "! the backup of shard \(ticket.site) lacks the sites in \(missing); restore them from the backups of their shards"
+        Console.warn(
+            "the backup of shard \(ticket.site) lacks the sites in \(missing); restore them from the backups of their shards"
         )
         PartialResponses.note(missing: missing)
     }
