@@ -64,11 +64,11 @@ extension TestNode {
         try await TestNode.run { server in
             _ = try await server.createToken("till", "menu:w", lasting: .days(365))
             _ = try await server.createToken("unused", "menu:w", lasting: .days(360))
-            try await server.advance(by: .days(334))
+            try await server.advanceWithBackups(by: .days(334))
             try await server.write(as: .token("till"))
             #expect(try await server.issueCodes() == [])
 
-            try await server.advance(by: .days(11))
+            try await server.advanceWithBackups(by: .days(11))
             try await server.write(as: .token("till"))
             let issues = try await server.node.fleet.statusView().issues ?? []
             #expect(
@@ -83,6 +83,16 @@ extension TestNode {
             try await server.tokens.revoke(named: "till", of: nil)
             try await server.advance(by: RequestWatch.interval)
             #expect(try await server.issueCodes() == [])
+        }
+    }
+
+    @Test func `expects a lone centre's first backup within 50 hours`() async throws {
+        try await TestNode.run { server in
+            #expect(try await server.issueCodes() == [])
+            try await server.advance(by: .hours(49))
+            #expect(try await server.issueCodes() == [])
+            try await server.advance(by: .hours(2))
+            #expect(try await server.issueCodes() == ["backup_overdue"])
         }
     }
 
@@ -103,12 +113,12 @@ extension TestNode {
     {
         try await TestNode.run { server in
             server.node.fleet.monitor.record(certificateExpiry: server.time(in: .days(40)) / 1000)
-            try await server.advance(by: .days(9))
+            try await server.advanceWithBackups(by: .days(9))
             #expect(try await server.issueCodes() == [])
-            try await server.advance(by: .days(2))
+            try await server.advanceWithBackups(by: .days(2))
             #expect(try await server.issueCodes() == ["certificate_expiring"])
             #expect(await server.node.control.unreadyReason() == nil)
-            try await server.advance(by: .days(30))
+            try await server.advanceWithBackups(by: .days(30))
             #expect(try await server.issueCodes() == ["certificate_expired"])
             #expect(await server.node.control.unreadyReason()?.contains("has expired") == true)
         }
@@ -153,5 +163,12 @@ extension TestNode {
             #expect(issues.map(\.code) == (cause == nil ? [] : ["url_failing"]))
             #expect(issues.first?.parameters["cause"] == cause)
         }
+    }
+}
+
+extension TestNode {
+    fileprivate func advanceWithBackups(by duration: Duration) async throws {
+        try await advance(by: duration)
+        try node.backups.confirm()
     }
 }

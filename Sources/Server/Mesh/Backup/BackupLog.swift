@@ -23,20 +23,28 @@ struct BackupLog: Sendable {
 
     func recordCompletion() throws { try record(.completed) }
 
-    /// The first call with a `limit` stores the current time, from which the first backup falls
-    /// due.
-    func status() throws -> BackupStatus {
+    /// The first call that expects a backup stores the time from which it falls due.
+    ///
+    /// Without a `limit`, only the sole server of a central site expects a first backup. Of
+    /// several, the operator may back up any one.
+    func status(among servers: [Certificate]) throws -> BackupStatus {
+        let own: Ticket = store.identity.certificate.ticket
+        let isSoleCentre: Bool =
+            own.isCentral
+            && !servers.contains { $0.ticket.site == own.site && $0.ticket.node != own.node }
+        let expectsFirst: Bool = limit.map { $0 > 0 } ?? isSoleCentre
         let entries: [(name: [UInt8], value: [UInt8])] = try store.localState.all(.backup)
         func time(of event: Event) -> UInt64? {
             entries.first { $0.name == event.name }
                 .flatMap { UInt64(String(decoding: $0.value, as: UTF8.self)) }
         }
-        if limit ?? 0 > 0, time(of: .expected) == nil {
+        if expectsFirst, time(of: .expected) == nil {
             store.attempt("note that backups are expected") { try record(.expected) }
         }
         return BackupStatus(
-            completed: time(of: .completed), expectedSince: time(of: .expected), limit: limit,
-            isCentral: store.identity.certificate.ticket.isCentral, now: now)
+            completed: time(of: .completed),
+            expectedSince: expectsFirst ? time(of: .expected) : nil,
+            limit: limit, isCentral: own.isCentral, now: now)
     }
 
     private func record(_ event: Event) throws {

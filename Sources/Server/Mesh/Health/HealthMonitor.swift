@@ -104,8 +104,9 @@ package struct HealthMonitor: Sendable {
                 facts.connectors.step(in: store, servers: facts.certificates, clock: clock)
                 // A corrupt record of the last backup must not hide the other facts.
                 facts.backup =
-                    store.attempt("read the time of the last backup") { try backups.status() }
-                    ?? last.backup
+                    store.attempt("read the time of the last backup") {
+                        try backups.status(among: facts.certificates)
+                    } ?? last.backup
                 if facts.backup?.isOverdue != last.backup?.isOverdue {
                     engine.post(.maintenance(.backupOverdue(facts.backup?.isOverdue)))
                 }

@@ -49,7 +49,8 @@ struct DevNode: Sendable {
             let seeds: [DevNode] = nodes.filter { [server.site, layout.centre].contains($0.site) }
             let defaults: [String: String] = [
                 "discovery.enabled": "false", "store.volatile": "true", "log.level": "warning",
-                "http.urls": url, "mesh.seeds": seeds.map(\.meshAddress).joined(separator: ","),
+                "http.loopback": "open", "http.urls": url, "backup.max.age": "0",
+                "mesh.seeds": seeds.map(\.meshAddress).joined(separator: ","),
             ]
             var source: SettingsSource = source
             source.flags.merge(defaults.filter { !settings.explicit.contains($0.key) }) { $1 }

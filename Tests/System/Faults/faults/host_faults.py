@@ -212,6 +212,7 @@ def fake_clocks(bed: Bed) -> None:
             "FAKETIME_CACHE_DURATION": "1",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
             "NO_FAKE_STAT": "1",
+            "MESH_BACKUP_MAX_AGE": "0",
         }
 
 

@@ -91,7 +91,7 @@ def test_a_token_in_use_is_reported_before_it_expires(centre):
     till = expiring_token(centre, "till", 365)
     expiring_token(centre, "unused", 360)
     centre.stop()
-    start_shifted(centre, 345 * 24)
+    start_shifted(centre, 345 * 24, "--backup-max-age=0")
     (issue,) = wait_for(centre, ("token_expiring", None), traffic=lambda: centre.get("menu", till)).values()
     assert issue["message"] == "the token till, which clients of hq/centre use, expires in 20 days"
 

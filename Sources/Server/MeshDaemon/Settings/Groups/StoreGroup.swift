@@ -35,7 +35,7 @@ enum StoreGroup: SettingGroup {
         .number(
             "backup.max.age",
             help:
-                "Report a health issue after this many hours without a backup; 0 for never. Default: 50 on a central server that has had a backup, otherwise 0."
+                "Report a health issue after this many hours without a backup; 0 for never. Default: 50 on a central server that is alone in its site or has had a backup, otherwise 0."
         ) { $0.mesh.backupMaxAge = UInt64($1) * 3600 },
         .number(
             "files.grace", default: 600,

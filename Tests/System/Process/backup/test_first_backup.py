@@ -1,0 +1,19 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A centre that has never been backed up does not stay healthy."""
+
+from harness import eventually
+from harness.clock import start_shifted
+
+from .test_backup_age import overdue
+
+
+def test_a_centre_expects_its_first_backup_unless_its_site_has_another_server(mesh):
+    centre = mesh.join("centre")
+    start_shifted(centre, -60)
+    centre.ctl("check")
+    centre.stop()
+
+    centre.start()
+    assert overdue(centre) == {"hq/centre"}
+    mesh.join("second").start(f"--mesh-seeds={centre.address}")
+    eventually(lambda: not overdue(centre), "the second server to end the issue")
