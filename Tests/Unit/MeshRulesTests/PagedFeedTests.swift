@@ -416,8 +416,7 @@ private struct Consumer {
         #expect(moving.missed == [visits])
     }
 
-    @Test func `are warned if records have expired since another server's checkpoint`() async throws
-    {
+    @Test func `start again if records have expired since a neighbour's checkpoint`() async throws {
         let store: Store = try await open(.sqlite)
         try purge(store, afterDays: 90)
         try await store.put(visits, "c", "1")
@@ -430,9 +429,9 @@ private struct Consumer {
         func resume() throws -> ConsumerStart? {
             try store.reader.bookmarks.resume(bookmark, of: neighbour.reader.epoch, isFollowed)
         }
-        #expect(try resume()?.mayMissExpiries == false)
+        #expect(try resume() != nil)
         try purge(store, afterDays: 19)
-        #expect(try resume()?.mayMissExpiries == true)
+        #expect(try resume() == nil)
     }
 
     @Test(arguments: StoreKind.allCases)

@@ -9,7 +9,6 @@ package struct ChangeReader: Sendable {
     package var connection: FeedConnection
     let bookmarks: FeedBookmarks
     let filter: ChangeFilter
-    package let mayMissExpiries: Bool
     /// The store's count of corrupt reads when this run of pages began. It shows whether corruption
     /// may have hidden records that the next checkpoint would cover.
     var corruptReads: Int?

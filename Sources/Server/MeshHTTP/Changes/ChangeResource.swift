@@ -23,7 +23,7 @@ struct ChangeResource: Sendable {
         let filter = try ChangeFilter(
             namespaces: call.namespaces, site: call.site, prefix: request.parameter("prefix") ?? "",
             access: call.access)
-        var warning: String? = try service.checkSelection(filter, awaitsNamespaces: follows)
+        let warning: String? = try service.checkSelection(filter, awaitsNamespaces: follows)
         let lastID: String? = request.headers[.lastEventID].flatMap { $0.isEmpty ? nil : $0 }
         var reader: ChangeReader
         var notice: ByteBuffer?
@@ -35,10 +35,6 @@ struct ChangeResource: Sendable {
             guard lastID != nil, !format.isNDJSON else { throw error }
             reader = try service.reader(filter, since: nil, follows: follows)
             notice = try format.gone(Problem(reporting: error))
-        }
-        if reader.mayMissExpiries {
-            let missed = "records have expired since the checkpoint, and may get no event here"
-            warning = warning.map { "\($0); \(missed)" } ?? missed
         }
         return .feed(
             format.isNDJSON ? "application/x-ndjson" : "text/event-stream", follows: follows,

@@ -51,8 +51,6 @@ package struct ConsumerStart: Sendable {
     let position: FeedPosition
     /// The previous server's checkpoint, and where this server's feed ended at the failover.
     fileprivate var failover: (checkpoint: Checkpoint, end: FeedPosition)?
-    /// Whether the consumer comes from another server, and records have expired here since it left.
-    package fileprivate(set) var mayMissExpiries: Bool = false
 
     package init(at position: FeedPosition) { self.position = position }
 
@@ -136,14 +134,17 @@ package struct FeedBookmarks: Sendable {
 
     /// A page of records, and the bookmark from which to follow their changes.
     package func listToFollow(
-        _ scope: Scope, prefix: [UInt8], limit: Int, isLast: (KeyState) -> Bool
+        _ scope: Scope, prefix: [UInt8], limit: Int, isLast: (KeyState) -> Bool,
+        isLastSkipped: (KeyState) -> Bool = { _ in false }
     ) throws -> (states: [KeyState], bookmark: Bookmark) {
         // Take the position first, so that no concurrent change is missed.
         let (position, corruptReadsBefore) = (store.lastPosition, store.corruptionEvents)
         let (states, bookmark) = try store.read(allOf: scope) { snapshot in
             let checkpoint = try checkpoint(of: { $0.namespace == scope.namespace }, snapshot)
             return (
-                try snapshot.list(scope, prefix: prefix, after: nil, limit: limit, isLast: isLast),
+                try snapshot.list(
+                    scope, prefix: prefix, after: nil, limit: limit, isLast: isLast,
+                    isLastSkipped: isLastSkipped),
                 Bookmark(position: position, checkpoint: checkpoint?.encoded)
             )
         }
@@ -207,13 +208,13 @@ package struct FeedBookmarks: Sendable {
         }
         if validity == .valid { return ConsumerStart(at: bookmark.position) }
         if validity != .invalidated, let checkpoint,
-            var start = try resume(
+            let start = try resume(
                 checkpoint, from: wasIssuedHere ? bookmark.position : nil, isFollowed)
         {
             if wasIssuedHere { return start }
             let left: FeedPosition = bookmark.position.earlier(by: ConsumerStart.resendWindow)
-            start.mayMissExpiries = try store.read { try $0.hasPurgeLists(after: left, isFollowed) }
-            return start
+            // No log records an expiry, so the checkpoint cannot show which ones the consumer has.
+            if try !store.read({ try $0.hasPurgeLists(after: left, isFollowed) }) { return start }
         }
         // The consumer reloads, and a cached page must not give it the same expired bookmark.
         if epoch == store.epoch { store.caches.lists.removeAll() }
