@@ -7,7 +7,7 @@ import MeshTable
 ///
 /// The encoding is that of the byte-order mark, else the one that the caller names, else UTF-8.
 /// The text before an invalid byte is returned before the error is thrown, so that a reader can
-/// tell the line.
+/// tell the line. A code page accepts any bytes, so UTF-8 under such a name is refused at its end.
 package final class TextDecoder {
     /// As in browsers, these names mean what Windows writes under them.
     private static let aliases: [String: String] = [
@@ -18,12 +18,14 @@ package final class TextDecoder {
     private let source: ByteStream
     private let converter: OpaquePointer
     /// What to do about an invalid byte.
-    private let remedy: String
+    private var remedy: String
     /// The line breaks before the byte-order mark, until they are read.
     private var lineBreaks: [UInt8]?
     private var input: Bytes
     private var isAtEnd: Bool = false
     private var isValid: Bool = true
+    /// The first runs of bytes beyond ASCII, each with the byte that ends it. Nil for Unicode.
+    private var sample: [UInt8]?
 
     init(_ source: @escaping ByteStream, encoding named: String?) throws {
         var start: [UInt8] = try readStart(of: source, count: FileFormat.startCount)
@@ -56,6 +58,8 @@ package final class TextDecoder {
         self.converter = converter
         self.source = source
         input = start[...]
+        sample = name.hasPrefix("UTF") ? nil : []
+        extendSample()
     }
 
     deinit { mesh_decoder_close(converter) }
@@ -71,11 +75,26 @@ package final class TextDecoder {
             if input.isEmpty, !isAtEnd {
                 input = try source()[...]
                 isAtEnd = input.isEmpty
+                extendSample()
             }
             let text: [UInt8] = convert()
+            if isAtEnd, let sample, !sample.isEmpty,
+                String(validating: sample, as: UTF8.self) != nil
+            {
+                isValid = false
+                remedy = "the file reads as UTF-8, so omit --encoding or save it as \"CSV UTF-8\""
+            }
             if !text.isEmpty || (isAtEnd && isValid) { return text }
         }
         throw TableError("not valid \(encoding); \(remedy)")
+    }
+
+    private func extendSample() {
+        guard var runs = sample.take() else { return }
+        for byte in input where (runs.last ?? 0) >= 0x80 || (byte >= 0x80 && runs.count < 4096) {
+            runs.append(byte)
+        }
+        sample = runs
     }
 
     private func convert() -> [UInt8] {

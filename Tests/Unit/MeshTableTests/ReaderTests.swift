@@ -120,6 +120,22 @@ private func read(_ bytes: [UInt8], chunkSize: Int, layout: TableOptions = Table
         }
     }
 
+    @Test(arguments: [1, 3, 65_536], ["windows-1250", "latin1"])
+    func `refuses UTF-8 under the name of a code page`(chunkSize: Int, encoding: String) throws {
+        func decode(_ input: [UInt8]) throws -> [UInt8] {
+            let decoder = try TextDecoder(stream(input, chunkSize: chunkSize), encoding: encoding)
+            return try readStart(of: decoder.read, count: .max)
+        }
+        let plain = Array(String(repeating: "tea\n", count: 300).utf8)
+        for count in [1, 3000] {
+            let accented = Array(String(repeating: "café\n", count: count).utf8)
+            #expect(throws: TableError.self) { try decode(plain + accented) }
+        }
+        #expect(try decode(plain) == plain)
+        // Two letters of a code page can be one of UTF-8 by chance.
+        #expect(try decode([0xc4, 0xa7, 0x20, 0xe9]) == Array("Ä§ é".utf8))
+    }
+
     /// The text before an invalid byte, and the byte's line.
     static let starts: [(String, Int)] = [
         ("", 1), ("Title\n", 2), ("k\né\n", 3), ("k\r1\r", 3), ("k\r\n\"a\r\nb", 3),
