@@ -140,6 +140,8 @@ class Queues(unittest.TestCase):
         self.assertEqual(self.value("stock/shift"), {"value": -1})
         self.assertIn("stranded()", self.until("warnings[0]"))
         self.assertEqual([one["sent"] for one in self.js("site.stranded()")], [True, False])
+        taken_over = self.js("site.requeue((await site.stranded())[0]).catch(error => error.code)")
+        self.assertEqual(taken_over, "other_identity")
         self.assertEqual(self.js("site.pending()"), [])
         self.assertNotIn(carla, self.stored())
 

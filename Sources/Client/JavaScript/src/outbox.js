@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-import { QueueFull } from './errors.js';
+import { QueueFull, Refused } from './errors.js';
 import { isOwn, mayBeOwn, OwnedTable } from './owned.js';
-import { claimedRow, mayBeApplied, releasedRow, timeAwaited, writeID } from './rows.js';
+import { claimedRow, isSent, mayBeApplied, releasedRow, timeAwaited, writeID } from './rows.js';
 import { Semaphore } from './tasks.js';
 import { fencedCodes } from './verdicts.js';
 
@@ -128,7 +128,17 @@ export class Outbox {
    */
   async requeue(write) {
     const owner = await this.#identity.author();
-    await this.#tableOf(write).changeForeign(write, row => ({ ...row, owner }));
+    // Idempotency keys belong to an identity, so no server would recognise the other's attempt.
+    let couldCountTwice = false;
+    await this.#tableOf(write).changeForeign(write, row => {
+      couldCountTwice ||= isSent(row);
+      return couldCountTwice ? row : { ...row, owner };
+    });
+    if (couldCountTwice) {
+      const detail = 'another user has sent this write, so it could count twice; '
+        + 'let that user sign in, or discard it';
+      throw new Refused({ code: 'other_identity', detail }, 409);
+    }
     if (write.code === undefined) return;
     const request = without(write, [...rowState, 'code', 'detail', 'problem', 'isOutcomeUnknown']);
     // A refusal that an earlier release stored may hide an applied attempt, so it keeps its key.

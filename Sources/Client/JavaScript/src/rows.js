@@ -15,6 +15,12 @@ export const writeID = write => write.id ?? write.name;
 export const mayBeApplied = write => write.sender !== null || Boolean(write.isShared);
 
 /**
+ * Like `mayBeApplied`, but also for a refused write.
+ * @param {Api.StoredWrite & {isOutcomeUnknown?: boolean}} write
+ */
+export const isSent = write => write.isOutcomeUnknown ?? mayBeApplied(write);
+
+/**
  * Returns how many milliseconds the call that made the write may still wait. If the row disappears
  * in that time, the call sends the write to learn its outcome, so it cannot be cancelled yet.
  * @param {Api.StoredWrite} write
@@ -74,8 +80,7 @@ export async function describeRow(write) {
     }).filter(([, value]) => value);
     Object.assign(writes[0], await contentOfRow(write), Object.fromEntries(options));
   }
-  const sent = write.isOutcomeUnknown ?? mayBeApplied(write);
-  return { ...write, id: writeID(write), writes, sent };
+  return { ...write, id: writeID(write), writes, sent: isSent(write) };
 }
 
 /** @param {Api.StoredWrite} write */

@@ -113,7 +113,7 @@ export class Site {
   refused(): Promise<RefusedWrite[]>;
   /**
    * Queues a refused or stranded write under this identity. It counts once, however often this is
-   * called, unless another identity has `sent` it.
+   * called. If another identity has `sent` it, this throws `Refused` with `other_identity`.
    */
   requeue(write: RefusedWrite | PendingWrite): Promise<void>;
   /** Drops a refused or stranded write. */
