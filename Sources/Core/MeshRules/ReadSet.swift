@@ -123,14 +123,14 @@ package struct ReadSet: Sendable {
     }
 
     /// Reads the keys of large requests in steps, and gives up on one whose keys hold too much. The
-    /// transaction refuses that request.
+    /// transaction refuses or postpones that request.
     ///
     /// - Parameter read: Adds keys to the results, and returns the versions of at least these.
     package func readBatches(_ read: ([KeyName]) throws -> [KeyName: [RecordVersion]]) rethrows {
         for batch in batches {
             var rest: ArraySlice<KeyName> = batch[...]
             var weight: Int = 0
-            while !rest.isEmpty, weight <= WriteCost.recordsLoadedMax {
+            while !rest.isEmpty, weight <= WriteCost.recordsReadMax {
                 let names: [KeyName] = Array(rest.prefix(Self.keysPerStep))
                 let versions: [KeyName: [RecordVersion]] = try read(names)
                 for name in names { weight += WriteCost.weight(of: versions[name] ?? []) }

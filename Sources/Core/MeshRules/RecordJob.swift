@@ -34,6 +34,8 @@ package enum RecordJob: Sendable {
 
 package enum JobResult: Sendable {
     case written(Result<[Receipt], WriteRefusal>)
+    /// The write must be submitted again. It is as much work as this many rows.
+    case postponed(rows: Int)
     case ingested(IngestOutcome)
     /// Whether the request is now blocked.
     case fenced(Bool)

@@ -101,9 +101,11 @@ package struct RecordTransaction: Sendable {
 
     package func begin() -> ReadSet {
         var reads = ReadSet()
+        var requests: [[RequestPart]] = []
         for job in jobs {
             switch job {
             case .write(let request):
+                requests.append(request)
                 RequestWriter.addReads(of: request, at: context.node, to: &reads)
             case .ingest(let received, let records):
                 CommitIngester.addReads(
@@ -122,6 +124,7 @@ package struct RecordTransaction: Sendable {
             case .applyRootChange, .malformedMessage: break
             }
         }
+        TransactionBudget.addKeys(of: requests, to: &reads)
         return reads
     }
 
@@ -187,10 +190,15 @@ package struct RecordTransaction: Sendable {
     private mutating func runJobs() {
         let requestWriter = RequestWriter(context, input: input)
         var ingester = CommitIngester(context, input: input)
+        var budget = TransactionBudget()
         for job in jobs {
             var jobResult: JobResult = .done
             switch job {
             case .write(let request):
+                if jobs.count > 1, let rows = budget.postponement(of: request, in: work) {
+                    jobResult = .postponed(rows: rows)
+                    break
+                }
                 do throws(WriteRefusal) {
                     let receipts: [Receipt] = try requestWriter.write(
                         request, with: &writer, in: &work, followUps: &followUps)

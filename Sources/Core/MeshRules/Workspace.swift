@@ -90,7 +90,18 @@ struct Workspace {
         return versions
     }
 
-    func hasLoaded(_ names: [KeyName]) -> Bool { names.allSatisfy { loaded.keys[$0] != nil } }
+    func versionsIfRead(_ key: RecordKey, in scope: Scope) -> [RecordVersion]? {
+        loaded.keys[KeyName(scope: scope, key: key)]
+    }
+
+    /// A copy in which those of these keys that were not read have no versions; nil if all were.
+    func emptyingUnread(_ names: [KeyName]) -> Workspace? {
+        let unread: [KeyName] = names.filter { loaded.keys[$0] == nil }
+        if unread.isEmpty { return nil }
+        var copy: Workspace = self
+        for name in unread { copy.loaded.keys[name] = [] }
+        return copy
+    }
 
     func counter(_ name: KeyName, writer: WriterGeneration, adding: Increment? = nil) -> CounterView
     {

@@ -203,11 +203,20 @@ package final class StoreWriter: Sendable {
         let permanentRecordsUpdate = Result { try reader.permanentRecords.didCommit(outcome) }
         let purgeUpdate = Result { try reader.purging.didCommit(outcome, in: reader.records) }
         var results = outcome.jobResults[...]
+        var postponed: [WriterBacklog.Entry] = []
         observers.completing {
             // A caller may wait for replicas as soon as it is answered, so the commits go first.
             if !outcome.committed.isEmpty { observers.committed(outcome.committed) }
-            for job in jobs { job.complete(&results) }
+            for job in jobs {
+                if case .write = job, case .postponed(let rows)? = results.first {
+                    postponed.append(WriterBacklog.Entry(job, rowsAtLeast: rows))
+                    results.removeFirst()
+                } else {
+                    job.complete(&results)
+                }
+            }
         }
+        if !postponed.isEmpty { queue.putBack(postponed) }
         if !outcome.newRevocations.isEmpty { observers.revoked(outcome.newRevocations) }
         if let fleetChanges { observers.fleetChanged(fleetChanges) }
         if outcome.counts.corrupt > 0 { observers.corruptionFound() }

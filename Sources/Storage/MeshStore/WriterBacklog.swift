@@ -26,13 +26,15 @@ struct WriterBacklog {
             }
         }
 
-        init(_ job: StoreJob) {
-            let size: WriteSize =
+        /// - Parameter rowsAtLeast: The job's work, if a transaction has found it to be costly.
+        init(_ job: StoreJob, rowsAtLeast: Int = 0) {
+            var size: WriteSize =
                 switch job {
                 case .write(let request, _): WriteSize(request)
                 case .ingest(let messages, _): WriteSize(messages.lazy.flatMap(\.message.commits))
                 default: .zero
                 }
+            size.rows = max(size.rows, rowsAtLeast)
             self.job = job
             bulk = size.isBulk ? size : nil
         }
@@ -106,6 +108,8 @@ struct WriterBacklog {
         let barrier: Int? = entries.lastIndex { $0.bulk == nil && !$0.isSmallWrite }
         entries.insert(entry, at: barrier.map { $0 + 1 } ?? 0)
     }
+
+    mutating func putBack(_ postponed: [Entry]) { entries.insert(contentsOf: postponed, at: 0) }
 
     mutating func takeAll() -> [StoreJob] { exchange(&entries, with: []).map(\.job) }
 

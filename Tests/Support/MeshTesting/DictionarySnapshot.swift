@@ -50,10 +50,8 @@ final class DictionarySnapshot: RecordSnapshot {
         }
         for (name, live) in facts.keys {
             for version in live {
-                for node in [version.dot.author.node]
-                    + version.record.context.dots.map(\.author.node)
-                {
-                    let family = NodeLogsID(scope: name.scope, node: node)
+                for dot in [version.dot] + version.record.context.dots {
+                    let family = NodeLogsID(scope: name.scope, node: dot.author.node)
                     facts.logsByNode[family] = self.family(family)
                 }
             }

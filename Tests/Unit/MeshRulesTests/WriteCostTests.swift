@@ -109,6 +109,23 @@ extension Store {
         #expect(await store.refusal(of: writes) == WriteCost.tooManyRecords)
     }
 
+    @Test(arguments: [false, true])
+    func `does not keep a retry from its response`(isKeyOnly: Bool) async throws {
+        let store = try await MergeSite().one
+        let writes = try (0..<130).map { try patch(#"{"a":1}"#, "k\($0)") }
+        var request = WriteRequest(scope: cards, writes: writes, idempotency: ("first", .zero))
+        if isKeyOnly { request.identifyByKeyAlone() }
+        let first = try await store.writer.write(request)
+        for key in 0..<128 {
+            _ = try await store.change(.patch(Array(object(members: 511).utf8)), "k\(key)")
+        }
+        #expect(await store.refusal(of: writes) == WriteCost.tooManyRecords)
+        let retry = try await store.writer.write(request)
+        #expect(retry.map(\.isReplayed) == Array(repeating: true, count: 130))
+        // Such a replay describes the keys as they are now.
+        #expect((isKeyOnly ? retry[0].applied : retry) == first)
+    }
+
     @Test func `ends the reading of a batch whose keys hold too much`() throws {
         let names = try (0..<1000).map { KeyName(scope: cards, key: try RecordKey("k\($0)")) }
         let author = PeerWriter(try TestMesh().identity("a"))
@@ -122,7 +139,55 @@ extension Store {
             count += step.count
             return Dictionary(uniqueKeysWithValues: step.map { ($0, fields) })
         }
-        #expect(count == 256)
+        #expect(count == 128)
+    }
+}
+
+@Suite struct `The budget of a transaction` {
+    private var work = Workspace()
+    private var budget = TransactionBudget()
+
+    /// The key `wide` has 512 records, `small` has one, and no other key has been read.
+    init() throws {
+        let author = PeerWriter(try TestMesh().identity("a"))
+        let version = RecordVersion(
+            dot: author.dot(1), id: .zero, record: try author.record("k", "1"), merge: .fields)
+        var loaded = ReadResults()
+        for (key, count) in [("wide", 512), ("small", 1)] {
+            let name = KeyName(scope: cards, key: try RecordKey(key))
+            loaded.keys[name] = Array(repeating: version, count: count)
+        }
+        work.load(loaded)
+    }
+
+    private mutating func postponement(of write: Write, times: Int = 1) -> Int? {
+        let request = WriteRequest(scope: cards, writes: Array(repeating: write, count: times))
+        return budget.postponement(of: request.parts, in: work)
+    }
+
+    @Test mutating func `postpones costly requests once it is spent, and no cheap one`() throws {
+        let costly = Write(.delete, try RecordKey("wide"))
+        let cheap = try patch(#"{"a":{"b":1}}"#, "small")
+        let results = [
+            postponement(of: costly, times: 64), postponement(of: costly, times: 64),
+            postponement(of: costly), postponement(of: cheap),
+        ]
+        #expect(results == [nil, nil, 64, nil])
+    }
+
+    @Test mutating func `runs the first request whatever it costs`() throws {
+        let unread = try patch("{}", "unread")
+        let results = [
+            postponement(of: unread, times: 1000), postponement(of: unread, times: 1000),
+        ]
+        #expect(results == [nil, 4000])
+    }
+
+    @Test mutating func `counts the levels of a patch, but no brace in a string`() throws {
+        _ = postponement(of: Write(.delete, try RecordKey("wide")), times: 128)
+        let flat = postponement(of: try patch(#"{"a":"\"{{{"}"#, "wide"))
+        let deep = postponement(of: try patch(#"{"}}":{"b":{}}}"#, "wide"))
+        #expect([flat, deep] == [192, 448])
     }
 }
 

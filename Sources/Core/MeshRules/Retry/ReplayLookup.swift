@@ -54,7 +54,7 @@ struct ReplayLookup {
         }
     }
 
-    /// Responds to a batch whose keys hold too much to be read. It can be replayed, but not applied.
+    /// A batch whose keys hold too much to be read can be replayed, but not applied.
     func receipts(
         forPartlyRead parts: [RequestPart], in work: Workspace
     ) throws(WriteRefusal) -> [Receipt] {

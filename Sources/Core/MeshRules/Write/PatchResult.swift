@@ -6,7 +6,8 @@ internal import MeshReplication
 /// The object that a patched key would hold once all writes of a request are applied.
 package struct PatchResult {
     /// Returns the reason to refuse the request, if there is one. It must be a pure function.
-    package typealias Validator = @Sendable ([PatchResult]) -> WriteRefusal?
+    /// It adds its work to `steps`, which the validators of one request share.
+    package typealias Validator = @Sendable ([PatchResult], _ steps: inout Int) -> WriteRefusal?
 
     package let key: RecordKey
     private let fields: FieldDraft

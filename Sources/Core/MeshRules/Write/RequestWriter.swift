@@ -43,9 +43,9 @@ struct RequestWriter {
         rights = input.rightsDirectory
     }
 
+    /// Leaves the keys of the writes to `TransactionBudget`.
     static func addReads(of parts: [RequestPart], at node: NodeID, to reads: inout ReadSet) {
         if let token = parts.first?.fencingToken { reads.keys.insert(token.record) }
-        reads.add(keysOfRequest: parts.flatMap(\.keyNames))
         for part in parts {
             for index in part.writes.indices {
                 if let series = part.writes[index].series {
@@ -78,20 +78,17 @@ struct RequestWriter {
         else {
             throw .limit("a batch must have 1 to \(RuleLimits.batchWritesMax) writes")
         }
-        if first.requestWriteCount > ReadSet.keysPerStep,
-            !parts.allSatisfy({ work.hasLoaded($0.keyNames) })
-        {
-            throw WriteCost.tooManyRecords
-        }
         if first.fencingToken?.isSuperseded(in: work) == true { throw .lockLost }
-        if KeyOnlyRequest.wasAppliedWithOtherKeys(parts, missing: replays.missingRecords, in: work)
+        if first.requestWriteCount > ReadSet.keysPerStep,
+            let partial = work.emptyingUnread(parts.flatMap(\.keyNames))
         {
-            return parts.flatMap { replays.receiptsOfOtherShape(for: $0, in: work) }.map(\.replayed)
+            return try replays.receipts(forPartlyRead: parts, in: partial)
         }
+        if let receipts = replays.receiptsOfOtherShape(for: parts, in: work) { return receipts }
         // To make a refusal final, this server may have promised never to apply the request.
         try replays.checkFence(of: parts, in: work)
         var plans: [PartPlan]
-        var cost: WriteCost = WriteCost()
+        var cost = WriteCost()
         do throws(WriteRefusal) {
             plans = try plan(parts, cost: &cost, with: &writer, in: &work)
         } catch {

@@ -7,9 +7,6 @@ internal import MeshReplication
 package struct WriteCost: Hashable, Sendable {
     package static let recordsReadMax: Int = 65_536
     package static let mergedBytesMax: Int = 4 << 20
-    /// A store reads this much for a batch. The margin is for the retry of an applied batch, which
-    /// may itself have taken its keys past the limit.
-    static let recordsLoadedMax: Int = recordsReadMax * 3 / 2
     static let tooManyRecords: WriteRefusal = .limit(
         "the batch's keys hold more than \(recordsReadMax) stored records, one for each field; split the batch"
     )
@@ -23,6 +20,8 @@ package struct WriteCost: Hashable, Sendable {
     package internal(set) var extraRecords: Int = 0
     /// The bytes of values to write, beyond those that each write brought.
     package internal(set) var extraBytes: Int = 0
+    /// What `PatchResult.Validator` has used of the request's budget for schemas.
+    var validationSteps: Int = 0
 
     /// The cost if nothing is written.
     package var ofPlanning: WriteCost {

@@ -10,6 +10,8 @@ internal import MeshStore
 /// paid for and submitted again. Concurrent requests therefore cannot overdraw an allowance.
 package struct GuestPayer: Sendable {
     typealias Submit = @Sendable (WriteRequest, @escaping WriteCoordinator.Reply) -> Void
+    /// Raises the payment from `paid` to `points`; returns false if an allowance is used up.
+    package typealias Spend = @Sendable (_ points: Int, _ paid: Int) -> Bool
 
     /// This is nil for other clients.
     package static let current: TaskLocal<GuestPayer?> = TaskLocal(wrappedValue: nil)
@@ -19,15 +21,11 @@ package struct GuestPayer: Sendable {
     package static let bytesPerPoint: Int = 256
     private static let mergedBytesPerPoint: Int = 1024
 
-    /// Raises the payment from `paid` to `points`; returns false if an allowance is used up.
-    private let spend: @Sendable (_ points: Int, _ paid: Int) -> Bool
+    private let spend: Spend
     /// Charges for work that is done already.
     private let charge: @Sendable (_ points: Int) -> Void
 
-    package init(
-        spend: @escaping @Sendable (_ points: Int, _ paid: Int) -> Bool,
-        charge: @escaping @Sendable (_ points: Int) -> Void
-    ) {
+    package init(spend: @escaping Spend, charge: @escaping @Sendable (_ points: Int) -> Void) {
         self.spend = spend
         self.charge = charge
     }

@@ -54,9 +54,10 @@ package struct RecordWriter: Sendable {
     ) throws -> PreparedWrite {
         let checked = try write.validated()
         try checked.checkSize(failingWith: .tooLarge)
-        var part = try emptyPart(of: write.namespace, site: options.site, access: access)
-        try add(checked, to: &part, access)
-        try schemas.validate(&part)
+        var parts = [try emptyPart(of: write.namespace, site: options.site, access: access)]
+        try add(checked, to: &parts[0], access)
+        try schemas.validate(&parts)
+        let part: WriteRequest.Part = parts[0]
         var request = WriteRequest(part)
         request.isRetry = options.isRetry
         request.fencingToken = try options.fencingToken.map { try fencingToken($0, of: access) }
@@ -109,7 +110,7 @@ package struct RecordWriter: Sendable {
                 throw MeshError(error).naming(write: index, key: write.key)
             }
         }
-        for index in parts.indices { try schemas.validate(&parts[index]) }
+        try schemas.validate(&parts)
         guard let first = parts.first else { throw MeshError(.limit, "the batch has no writes") }
         var request = WriteRequest(first, Array(parts.dropFirst()))
         request.skipsUnchanged = options.skipsUnchanged

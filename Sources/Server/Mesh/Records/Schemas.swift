@@ -43,7 +43,27 @@ package struct Schemas: Sendable {
 
     /// Validates the values of puts at once. The result of a patch depends on the stored record, so
     /// this installs a validator that the store runs within its transaction.
-    func validate(_ part: inout WriteRequest.Part) throws {
+    func validate(_ parts: inout [WriteRequest.Part]) throws {
+        var budget = SchemaBudget()
+        var patched: [(index: Int, schema: ValueSchema)] = []
+        for index in parts.indices {
+            guard let schema = try validatePuts(&parts[index], budget: &budget) else { continue }
+            patched.append((index, schema))
+        }
+        for (index, schema) in patched {
+            let (part, forPuts): (WriteRequest.Part, Int) = (parts[index], budget.spent)
+            parts[index].validator = { (results: [PatchResult], steps: inout Int) in
+                var rest = SchemaBudget(spent: forPuts + steps)
+                defer { steps = rest.spent - forPuts }
+                return Self.refusal(of: results, in: part, by: schema, budget: &rest)
+            }
+        }
+    }
+
+    /// - Returns: The schema, unless there is none or a put violates it.
+    private func validatePuts(
+        _ part: inout WriteRequest.Part, budget: inout SchemaBudget
+    ) throws -> ValueSchema? {
         let namespace = part.scope.namespace
         // Deletions and increments need no schema, which saves the lookup.
         let hasValue = part.writes.contains {
@@ -51,33 +71,29 @@ package struct Schemas: Sendable {
         }
         guard hasValue, let state = try definitions.state(of: namespace),
             let schema = cache.schema(of: namespace, in: state)
-        else { return }
-        var budget = SchemaBudget()
+        else { return nil }
         for (index, write) in part.writes.enumerated() {
             guard case .put(let type, let body) = write.effect else { continue }
             guard ValueSchema.isJSON(type) else {
                 let reason =
                     "'\(write.key)': \(namespace) has a schema and takes JSON, not '\(type)'"
                 part.validationError = part.positions.attribute(.objection(reason), toWrite: index)
-                return
+                return nil
             }
             do { try schema.check(body, budget: &budget) } catch {
                 let reason = "'\(write.key)': \(error)"
                 part.validationError = part.positions.attribute(
                     error.isLimit ? .limit(reason) : .objection(reason), toWrite: index)
-                return
+                return nil
             }
         }
-        part.validator = { [budget, part] in
-            Self.refusal(of: $0, in: part, by: schema, budget: budget)
-        }
+        return schema
     }
 
     private static func refusal(
         of results: [PatchResult], in part: WriteRequest.Part, by schema: ValueSchema,
-        budget: SchemaBudget
+        budget: inout SchemaBudget
     ) -> WriteRefusal? {
-        var budget = budget
         for result in results {
             do { try schema.check(result.json, budget: &budget) } catch {
                 let reason = "'\(result.key)': after the patch, \(error)"
