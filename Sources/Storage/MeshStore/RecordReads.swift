@@ -39,7 +39,7 @@ extension RecordSnapshot {
 
     func list(
         _ scope: Scope, prefix: [UInt8], after: RecordKey?, limit: Int,
-        isLast: (KeyState) -> Bool
+        isLast: (KeyState) -> Bool, isLastSkipped: (KeyState) -> Bool = { _ in false }
     ) throws -> [KeyState] {
         guard limit > 0 else { return [] }
         var states: [KeyState] = []
@@ -47,7 +47,7 @@ extension RecordSnapshot {
         if let after { cursor.start(after: after.utf8) }
         try cursor.read(scope, in: self) { rows in
             let state: KeyState = try rows.state()
-            guard state.value != nil else { return true }
+            guard state.value != nil else { return !isLastSkipped(state) }
             states.append(state)
             return !isLast(state) && states.count < limit
         }
@@ -176,13 +176,18 @@ extension StoreReader {
 
     /// Keys that hold values, in key order, after `after`.
     ///
-    /// - Parameter isLast: sees each key of the result, and ends it early by returning true.
+    /// - Parameters:
+    ///   - isLast: sees each key of the result, and ends it early by returning true.
+    ///   - isLastSkipped: does the same for each key that was read and has no value.
     package func list(
         _ scope: Scope, prefix: [UInt8], after: RecordKey?, limit: Int,
-        isLast: (KeyState) -> Bool = { _ in false }
+        isLast: (KeyState) -> Bool = { _ in false },
+        isLastSkipped: (KeyState) -> Bool = { _ in false }
     ) throws -> [KeyState] {
         try read(allOf: scope) {
-            try $0.list(scope, prefix: prefix, after: after, limit: limit, isLast: isLast)
+            try $0.list(
+                scope, prefix: prefix, after: after, limit: limit, isLast: isLast,
+                isLastSkipped: isLastSkipped)
         }
     }
 

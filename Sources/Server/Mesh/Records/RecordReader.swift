@@ -102,18 +102,27 @@ package struct RecordReader: Sendable {
             throw MeshError(.badLimit, "the limit must be 1 to 1000, not \(limit)")
         }
         let (scope, prefix, epoch) = (listing.scope, listing.prefix, store.epoch)
-        let states: [KeyState]
+        var states: [KeyState] = []
         var cursor: String?
         var budget = PageBudget()
-        if let after {
-            states = try store.list(scope, prefix: prefix, after: Self.start(after), limit: limit) {
-                budget.spend(on: $0)
-            }
-        } else {
-            let first = try store.bookmarks.listToFollow(scope, prefix: prefix, limit: limit) {
-                budget.spend(on: $0)
-            }
+        var start: RecordKey? = try after.map { try Self.start($0) }
+        if start == nil {
+            let first = try store.bookmarks.listToFollow(
+                scope, prefix: prefix, limit: limit, isLast: { budget.spend(on: $0) },
+                isLastSkipped: { budget.skip($0) })
             (states, cursor) = (first.states, FeedCursor(epoch: epoch, first.bookmark).text)
+            start = budget.lastSkipped
+        }
+        // Clients take an empty page for an empty list, so deleted keys alone do not end one.
+        while states.isEmpty, let key = start {
+            if budget.isSpent, Task.isCancelled {
+                throw MeshError(.busy, "the list was cancelled, because its client had gone")
+            }
+            budget = PageBudget()
+            states = try store.list(
+                scope, prefix: prefix, after: key, limit: limit, isLast: { budget.spend(on: $0) },
+                isLastSkipped: { budget.skip($0) })
+            start = budget.lastSkipped
         }
         let isFull = states.count == limit || budget.isSpent
         var records: [MeshRecord] = []
