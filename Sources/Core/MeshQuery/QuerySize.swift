@@ -41,3 +41,14 @@ struct QuerySize {
         }
     }
 }
+
+extension Query {
+    /// The most bytes that its regular expressions take, for as long as the query exists.
+    package var patternMemory: Int {
+        let conditions: [Condition] = [condition, join?.condition].compactMap { $0 }
+        return Condition.all(conditions).uses.reduce(0) { sum, use in
+            guard case .contains(let pattern)? = use.test else { return sum }
+            return sum + pattern.memory
+        }
+    }
+}

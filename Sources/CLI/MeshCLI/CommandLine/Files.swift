@@ -2,6 +2,7 @@
 
 import FoundationEssentials
 import Glibc
+import MeshBasics
 internal import MeshIdentity
 
 extension Failure {
@@ -25,17 +26,30 @@ func asOwner<T>(of directory: String, _ body: () async throws -> T) async throws
     return try await body()
 }
 
+extension SystemFile {
+    static let wholeBytesMax: Int = 64 << 20
+
+    /// Refuses an input that is too large to keep in memory, such as an endless pipe.
+    func readWhole(atMost limit: Int = SystemFile.wholeBytesMax) throws -> [UInt8] {
+        let bytes: [UInt8] = try read(upTo: limit)
+        guard try bytes.count < limit || read(upTo: 1).isEmpty else {
+            throw Failure("\(name) is larger than \(Console.size(limit))")
+        }
+        return bytes
+    }
+}
+
 extension FileManager {
     func createPrivateDirectory(_ path: String) throws {
         try createDirectory(
             atPath: path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
     }
 
-    func readFile(_ path: String) throws -> Data {
-        guard let data = contents(atPath: path) else {
+    func readFile(_ path: String, atMost limit: Int = SystemFile.wholeBytesMax) throws -> Data {
+        guard let file = try? SystemFile(path) else {
             throw Failure("cannot read \(path); check the path and its permissions")
         }
-        return data
+        return Data(try file.readWhole(atMost: limit))
     }
 
     /// The names in a directory; none if it does not exist.

@@ -43,7 +43,7 @@ struct Join: ParsableCommand {
         let directory = Target.dataPath(data)
         if upgrades { try InstallerDirectory.requirePackagedHost(data: directory) }
         let bytes: [UInt8] =
-            try ticket == "-" ? SystemFile.standardInput.read() : SecretFile(ticket).read()
+            try ticket == "-" ? SystemFile.standardInput.readWhole() : SecretFile(ticket).read()
         let text: String
         do { text = try SecretText(bytes, name: ticket).text.stripped } catch {
             throw Failure("\(error)")

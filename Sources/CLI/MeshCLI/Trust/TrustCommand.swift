@@ -77,7 +77,7 @@ struct TrustCommand: AsyncParsableCommand {
         @OptionGroup var connection: Connection
 
         func run() async throws {
-            let data: Data = try FileManager.default.readFile(file)
+            let data: Data = try FileManager.default.readFile(file, atMost: 1 << 30)
             guard let view = try? MeshJSON.decode(RevocationsView.self, from: data) else {
                 throw Failure("\(file) was not written by 'meshctl trust export', or is corrupt")
             }

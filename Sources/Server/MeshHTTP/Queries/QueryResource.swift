@@ -13,6 +13,11 @@ internal import NIOHTTP1
 struct QueryResource: Sendable {
     static let parameters = QueryParameters.queryNames
     static let listParameters = QueryParameters.listNames
+    private static let memoryMax: Int = 256 << 20
+    /// Enough for one simple expression, so that no client can keep ordinary queries out.
+    private static let freeMemory: Int = 160 << 10
+    /// For the text and expressions of all queries that wait, run or are followed in this process.
+    private static let memoryQuota: Quota = Quota(total: memoryMax) {}
 
     let queries: QueryService
     let feedQuota: Quota
@@ -50,13 +55,28 @@ struct QueryResource: Sendable {
     }
 
     private func run(_ query: Query, _ call: Call) async throws -> Response {
+        let memory: QuotaClaim? = try Self.claimMemory(of: query, call)
+        defer { withExtendedLifetime(memory) {} }
         let response: Response = try await queries.admit(query, of: call.access) {
-            try await respond(to: query, call)
+            call.accepts("text/event-stream")
+                ? try await follow(query, call, holding: memory)
+                : try await respond(to: query, call)
         }
         guard notices.sites.isCentral else { return response }
         let selection = SiteSelection(
             namespaces: query.namespaces, sites: try sites(of: query, call))
         return try await notices.annotated(response, selection, as: call.access)
+    }
+
+    private static func claimMemory(of query: Query, _ call: Call) throws -> QuotaClaim? {
+        let byteCount: Int = query.patternMemory + call.request.body.count - freeMemory
+        guard byteCount > 0 else { return nil }
+        let claim = QuotaClaim(on: memoryQuota, for: call.access.account)
+        if claim.acquire(byteCount) { return claim }
+        throw Problem(
+            .busy,
+            "open queries and their regular expressions may take \(memoryMax >> 20) MiB, and half of that per client; try again, or close some"
+        )
     }
 
     private func sites(of query: Query, _ call: Call) throws -> SiteSelection.Sites {
@@ -93,7 +113,6 @@ struct QueryResource: Sendable {
     }
 
     private func respond(to query: Query, _ call: Call) async throws -> Response {
-        if call.accepts("text/event-stream") { return try await follow(query, call) }
         let (json, tag) = try await queries.result(of: query, as: call.access)
         let headers: Fields = [.eTag: "\"\(tag)\"", .cacheControl: "no-cache"]
         if call.request.headers[.ifNoneMatch].flatMap({ TagList($0) })?.contains(tag) == true {
@@ -103,11 +122,14 @@ struct QueryResource: Sendable {
     }
 
     /// Sends the result, then its changes for as long as the client stays.
-    private func follow(_ query: Query, _ call: Call) async throws -> Response {
+    private func follow(
+        _ query: Query, _ call: Call, holding memory: QuotaClaim?
+    ) async throws -> Response {
         let live = try await queries.follow(query, as: call.access)
         let slot = try feedQuota.claimFeed(for: call.access)
         let clientTag = call.request.headers[.lastEventID]
         return .feed("text/event-stream", follows: true, claim: slot, warning: nil) { writer in
+            defer { memory?.release() }
             try await LiveStream(live, to: writer).run(clientTag: clientTag)
         }
     }
