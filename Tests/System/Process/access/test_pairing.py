@@ -66,6 +66,14 @@ class Pairing(unittest.TestCase):
     def listed(self, by):
         return [one["name"] for one in self.server.http("GET", "/v1/pairings", headers=by).json()["sessions"]]
 
+    def test_a_session_ends_for_good_when_its_parent_is_suspended(self):
+        parent = self.token("paused", "_operator:w")
+        _, phone = self.pair(parent)
+        self.assertEqual(self.server.admin("PATCH", "/v1/tokens/paused", {"suspend": True}).status, 204)
+        self.assertEqual((self.status(parent), self.status(phone)), (401, 401))
+        self.server.admin("PATCH", "/v1/tokens/paused", {"expires_ms": 0})
+        self.assertEqual((self.status(parent), self.status(phone)), (200, 401))
+
     def test_a_link_works_once_and_no_secret_is_written_down(self):
         code = code_of(self.offer(self.token("once", "_operator:r")))
         self.assertEqual(self.redeem(code, self.neighbour).status, 401)
