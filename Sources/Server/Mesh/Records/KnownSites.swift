@@ -3,7 +3,6 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshReplication
-internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
@@ -19,8 +18,6 @@ package final class KnownSites: Sendable {
     private let engine: EngineHandle
     /// Caches the servers of each site. It is read again before any warning.
     private let servers: Mutex<[String: [NodeID]]> = Mutex([:])
-    /// The per-site namespaces in which the centre is known to have records of its own.
-    private let usedByCentre: Mutex<Set<String>> = Mutex([])
     private let hasOtherSites: Atomic<Bool>
     /// The latest version of the certificates that was searched for another site.
     private let searchedVersion: Atomic<Int> = Atomic(-1)
@@ -52,34 +49,25 @@ package final class KnownSites: Sendable {
     /// Whether this server belongs to a site. A shard also belongs to the centre's original site.
     package func isOwn(_ site: String) -> Bool { site == ticket.site || site == ticket.defaultSite }
 
-    /// Refuses a write without a site that would begin the centre's own records of a namespace.
+    /// Refuses a write without a site at the centre, unless a till could have sent it.
     ///
-    /// A till at the centre names no site, and its queue would not repeat a refused sale. So a
-    /// request passes if it adds to a log that sites write, as does a bridge's own state.
-    package func checkWriteWithoutSite(to namespaces: some Sequence<String>) throws {
+    /// The centre may itself be a shop, whose tills name no site. They use neither the admin socket
+    /// nor a namespace that only the centre writes. `meshctl bridge` means the centre's bridges.
+    package func checkWriteWithoutSite(to namespaces: some Sequence<String>, by access: Access)
+        throws
+    {
         guard try isCentreOfOthers() else { return }
-        var unused: String?
-        for name in namespaces where name != ConnectorKeys.defaultNamespace {
+        // A file's access is checked later, and a refusal must not reveal a namespace.
+        for name in namespaces
+        where name != ConnectorKeys.defaultNamespace && access.hasAnyGrant(name) {
             guard let policy = try store.policies.current(of: name), policy.audience == .site,
-                policy.writers != .nobody
+                policy.writers != .nobody, access.isAdmin || !policy.letsSitesWrite
             else { continue }
-            if policy.merge == .log, policy.letsSitesWrite { return }
-            if try !centreMayUse(policy.scope(of: name, site: ticket.defaultSite)) { unused = name }
+            throw MeshError(
+                .badSite,
+                "'\(name)' has separate records for each site, and no site was given; name a site, or '\(ticket.defaultSite)' for the centre's own records"
+            )
         }
-        guard let unused else { return }
-        throw MeshError(
-            .badSite,
-            "'\(unused)' has separate records for each site, and no site was given; name a site, or '\(ticket.defaultSite)' for the centre's own records"
-        )
-    }
-
-    private func centreMayUse(_ scope: Scope) throws -> Bool {
-        if usedByCentre.withLock({ $0.contains(scope.namespace) }) { return true }
-        guard try store.knownCounts()[scope, default: 0] > 0 else {
-            return store.accessScopes.missingRecords.mayAffect(scope)
-        }
-        usedByCentre.withLock { _ = $0.insert(scope.namespace) }
-        return true
     }
 
     /// A warning if `site` is unknown, or is nil although one of the namespaces is per site.

@@ -174,10 +174,7 @@ final class WriteResource: Sendable {
     private func warning(
         about site: String?, in namespaces: some Collection<String>, _ call: Call
     ) throws -> String? {
-        // A file's access is checked later, and a refusal must not reveal a namespace.
-        if site == nil {
-            try sites.checkWriteWithoutSite(to: namespaces.filter(call.access.hasAnyGrant))
-        }
+        if site == nil { try sites.checkWriteWithoutSite(to: namespaces, by: call.access) }
         if let warning = try sites.warning(about: site, in: namespaces) {
             // Each site name that a guest invented would add a scope to the centre for good.
             if site != nil, call.access.isGuest { throw Problem(.badSite, warning) }

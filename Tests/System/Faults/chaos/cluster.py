@@ -145,7 +145,7 @@ class Cluster:
 
     def write_probe(self, host: Host) -> str:
         """Write a record outside the workload and return its path. Where it arrives shows which links work."""
-        path = f"/v1/records/{PROBES}/{next(self._probes)}?site={SITE}"
+        path = f"/v1/records/{PROBES}/{next(self._probes)}"
         eventually(lambda: host.admin("PUT", path, True).status < 300, f"{host.name} to accept a write")
         return path
 

@@ -129,7 +129,7 @@ class RestoreValues(unittest.TestCase):
         # The shop must have the price now, so that its absence later shows that the deletion has arrived.
         eventually(lambda: self.values("prices?site=s1", self.shop), "the price")
         self.centre.ctl("backup", self.backup)
-        self.delete("prices/tea")
+        self.delete("prices/tea?site=hq")
         self.delete("prices/tea?site=s1")
         self.delete("carts/7", self.shop)
         self.assertIn("leaving out prices@site/s1", self.restore("prices", "--yes").stderr)

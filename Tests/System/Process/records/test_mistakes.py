@@ -7,7 +7,6 @@ import pytest
 from harness import eventually, settle
 
 PATCH = {"Content-Type": "application/merge-patch+json"}
-KEYED = {"Idempotency-Key": "once"}
 
 
 def refusal(response):
@@ -19,9 +18,10 @@ class TestAtTheCentre:
     def centre(self, shared_mesh):
         centre, shop = shared_mesh.join("centre"), shared_mesh.join("a", "s1")
         centre.start()
-        for name in ("prices", "carts", "meshbridge"):
+        shared_mesh.namespace(centre, "prices", "register", "site", "central")
+        for name in ("carts", "meshbridge"):
             shared_mesh.namespace(centre, name, "register", "site")
-        for name, merge in (("orders", "log"), ("stock", "counter"), ("tabs", "fields")):
+        for name, merge in (("orders", "log"), ("tabs", "fields")):
             shared_mesh.namespace(centre, name, merge, "site")
         shop.start("--mesh-seeds", centre.address)
         shop.wait_until_caught_up()
@@ -41,15 +41,15 @@ class TestAtTheCentre:
         assert refusal(centre.http(method, f"/v1/{path}", body)) == "bad_site"
         assert centre.http("GET", "/v1/records/prices?site=hq").json()["records"] == []
 
-    def test_a_namespace_that_the_centre_uses_needs_none(self, centre):
-        for path in ("carts/1?site=hq", "carts/2", "meshbridge/status/a/b"):
-            assert centre.http("PUT", f"/v1/records/{path}", 1).status == HTTPStatus.CREATED
+    @pytest.mark.parametrize("name", ["carts", "orders"])
+    def test_an_operator_needs_a_site_every_time(self, centre, name):
+        assert centre.admin("PUT", f"/v1/records/{name}/own?site=hq", 1).status == HTTPStatus.CREATED
+        assert refusal(centre.admin("PUT", f"/v1/records/{name}/slip", 1)) == "bad_site"
+        assert centre.http("GET", f"/v1/records/{name}/slip?site=hq").status == HTTPStatus.NOT_FOUND
 
-    def test_a_sale_needs_none(self, centre):
-        order = {"namespace": "orders", "op": "put", "key": "1", "value": 1}
-        taking = {"namespace": "stock", "op": "increment", "key": "tea", "by": -1}
-        assert refusal(centre.http("POST", "/v1/batch", {"writes": [taking]}, KEYED)) == "bad_site"
-        assert centre.http("POST", "/v1/batch", {"writes": [taking, order]}, KEYED).status == HTTPStatus.OK
+    def test_a_till_and_a_request_to_a_bridge_need_none(self, centre):
+        assert centre.http("PUT", "/v1/records/tabs/1", {"a": 1}).status == HTTPStatus.CREATED
+        assert centre.admin("PUT", "/v1/records/meshbridge/a", 1).status == HTTPStatus.CREATED
 
     def test_a_batch_names_one_site(self, centre):
         batch = {"namespace": "carts", "site": "s1", "writes": [{"op": "put", "key": "both", "value": 1}]}
