@@ -38,10 +38,9 @@ struct BackupEncryption {
         guard scout != nil else { return encryptor?.encrypt(bytes) ?? bytes }
         held += bytes
         try scout?.consume(bytes)
-        guard let encoded = scout?.root, let manifest = try scout?.decodedManifest() else {
+        guard let root = scout?.root, let manifest = try scout?.decodedManifest() else {
             return []
         }
-        let root = try RootDocument(decoding: encoded)
         holders =
             [
                 BackupSeal.Holders(.enrol, of: root.enrolKeys),

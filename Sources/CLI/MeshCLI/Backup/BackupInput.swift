@@ -2,6 +2,7 @@
 
 import MeshBackup
 import MeshBasics
+import MeshCore
 import MeshCrypto
 
 /// A file or stream to restore from. It can be read once.
@@ -10,6 +11,8 @@ struct BackupInput {
     /// The first bytes, which identify the format, and the encrypted key if there is one.
     private var head: [UInt8]
     private var key: [UInt8]?
+    /// The mesh that the archive must belong to. Anyone can seal another to its public keys.
+    private var mesh: MeshID?
     private(set) var seal: BackupSeal?
 
     var name: String { file.name }
@@ -48,6 +51,13 @@ struct BackupInput {
 
     /// Recovers the key of an encrypted input.
     mutating func unlock(keys: BackupKeys, passphraseFile: String?) throws {
+        // Otherwise a forgery could take the place of a backup that a passphrase authenticates.
+        guard passphraseFile == nil || head.starts(with: BackupCipher.passphraseMagic) else {
+            throw Failure(
+                "\(name) was made without a passphrase; if you expect that, omit --passphrase-file (the key directory's goes in $\(Passphrase.variable))"
+            )
+        }
+        mesh = keys.namedMesh ?? seal?.meshID
         guard isEncrypted else { return }
         if let seal { return key = try keys.open(seal) }
         guard let passphrases = try Passphrase.candidates(in: passphraseFile, toOpen: name) else {
@@ -66,7 +76,7 @@ struct BackupInput {
         visit: (ArchiveDecoder.Event) throws -> Void = { _ in },
         archive: ([UInt8]) throws -> Void = { _ in }
     ) throws -> BackupSummary {
-        var verifier = BackupVerifier(name: name)
+        var verifier = BackupVerifier(name: name, mesh: mesh)
         var decryptor = isEncrypted ? BackupCipher.Decryptor(key: key ?? []) : nil
         func consume(_ bytes: [UInt8]) throws {
             try verifier.consume(bytes).forEach(visit)

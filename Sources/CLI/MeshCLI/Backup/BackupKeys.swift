@@ -10,6 +10,9 @@ struct BackupKeys {
     let keys: KeysOption
     let connection: Connection
 
+    /// The mesh of the directory that `--keys` names, if that has a root document.
+    var namedMesh: MeshID? { keys.keys.flatMap { try? KeyDirectory($0).root().meshID } }
+
     /// Says whom a backup is sealed to.
     static func describe(_ holders: [BackupSeal.Holders]) -> String {
         holders.map { group in

@@ -214,7 +214,9 @@ class OneServer(Fixture):
         for number, (message, data) in enumerate(cases):
             with self.subTest(number=number, message=message):
                 target = self.new_path()
-                flags = ["--data", target, "--passphrase-file", self.passphrase]
+                flags = ["--data", target]
+                if data.startswith(b"holdfast-encrypted"):
+                    flags += ["--passphrase-file", self.passphrase]
                 self.assert_refused(message, "restore", self.file(data), *flags)
                 self.assertFalse(target.exists())
         self.assert_refused("give --passphrase-file", "restore", self.file(sealed), "--verify")

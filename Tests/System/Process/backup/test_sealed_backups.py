@@ -8,7 +8,7 @@ import sys
 import tarfile
 
 import pytest
-from harness import TOP, ExitCode, Server
+from harness import TOP, ExitCode, Mesh, Server
 
 ENVELOPE = TOP / "Tests/System/Process/backup/archives/envelope.py"
 RECIPE = "a secret recipe"
@@ -32,6 +32,13 @@ def keys_with(centre, *names):
     for name in names:
         shutil.copy(centre.sandbox.path / "laptop" / name, folder)
     return f"--keys={folder}"
+
+
+def passphrase_file(sandbox, text="five random words in here"):
+    path = sandbox.path / text.replace(" ", "-")
+    path.touch(0o600)
+    path.write_text(text + "\n")
+    return path
 
 
 def refusal(centre, *arguments):
@@ -106,6 +113,20 @@ class TestDefaultBackup:
         with tarfile.open(target) as archive:
             assert "node.key" in archive.getnames()
 
+    def test_a_passphrase_accepts_only_a_backup_that_was_made_with_one(self, centre):
+        option = f"--passphrase-file={passphrase_file(centre.sandbox)}"
+        centre.ctl("backup", "plain", "--plain")
+        for name in ("first", "plain"):
+            assert "made without a passphrase" in refusal(centre, "restore", name, "--verify", option)
+
+    def test_the_keys_accept_only_a_backup_of_their_mesh(self, centre):
+        centre.ctl("backup", "ours", "--plain")
+        assert "is intact" in centre.ctl("restore", "ours", "--verify", "--keys=laptop").stdout
+        centre.ctl("mesh", "create", "namesake", "--name=test")
+        for action in ("--verify", "--decrypt", NOWHERE):
+            assert "from another mesh" in refusal(centre, "restore", "ours", action, "--keys=namesake")
+        assert not (centre.sandbox.path / "another-host").exists()
+
     def test_a_retired_key_opens_only_earlier_backups(self, centre):
         shutil.copytree(centre.sandbox.path / "laptop", centre.sandbox.path / "stolen", copy_function=shutil.copy)
         for name in ("root-2.key", "root-3.key"):
@@ -115,3 +136,34 @@ class TestDefaultBackup:
         assert "keys of version 2" in refusal(centre, "restore", "second", "--verify", "--keys=stolen")
         for name in ("first", "second"):
             assert "is intact" in centre.ctl("restore", name, "--verify", "--keys=laptop").stdout
+
+
+def test_protected_keys_open_older_backups_after_a_loss_and_rotations(sandbox):
+    variable, right = "MESH_PASSPHRASE_FILE", str(passphrase_file(sandbox))
+    sandbox.env[variable] = right
+    mesh = Mesh(sandbox)
+    centre = mesh.join("centre")
+    centre.start()
+    del sandbox.env[variable]
+    centre.ctl("backup", "first")
+    assert variable in refusal(centre, "restore", "first", NOWHERE)
+    sandbox.env[variable] = str(passphrase_file(sandbox, "some other words"))
+    assert "passphrase is wrong" in refusal(centre, "restore", "first", NOWHERE)
+    sandbox.env[variable] = right
+
+    def is_intact(name):
+        return "is intact" in centre.ctl("restore", name, "--verify", "--keys=keys").stdout
+
+    assert is_intact("first")
+    mesh.keys.rename(sandbox.path / "lost")
+    mesh.keys.mkdir(0o700)
+    for name in ("root-1.key", "root-2.key"):
+        shutil.copy(sandbox.path / "lost" / name, mesh.keys)
+    assert centre.ctl("keys", "refresh", "--all", "--confirm=test", check=False).returncode == 2
+    centre.ctl("keys", "rotate", "all", "--confirm=test")
+    centre.ctl("backup", "second")
+    assert is_intact("first")
+    for path in mesh.keys.glob("root-*.key"):
+        path.unlink()
+    assert is_intact("second")
+    assert "2 of 3 root keys" in refusal(centre, "restore", "first", "--verify", "--keys=keys")
