@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshAPI
 internal import MeshIndex
 internal import MeshQuery
 internal import Synchronization
@@ -14,6 +15,12 @@ final class SharedResult: Sendable {
         case current(QueryFootprint.Page)
     }
 
+    private static let bytesMax: Int = 64 << 20
+    /// Each result may have this size, so that large ones cannot keep ordinary ones out.
+    private static let freeBytes: Int = 32 << 10
+    /// What all results in this process have beyond that.
+    private static let bytesUsed: Mutex<Int> = Mutex(0)
+
     let footprint: QueryFootprint
     let delivery: Mutex<(any LiveDelivery)?> = Mutex(nil)
     private let validity: Mutex<Validity> = Mutex(.stale)
@@ -22,6 +29,11 @@ final class SharedResult: Sendable {
     private let last: Mutex<LiveResult> = Mutex(LiveResult())
 
     init(_ footprint: QueryFootprint) { self.footprint = footprint }
+
+    deinit {
+        let held: Int = Self.charge(for: last.withLock { $0 })
+        Self.bytesUsed.withLock { $0 -= held }
+    }
 
     func invalidate() { validity.withLock { $0 = .stale } }
 
@@ -43,7 +55,7 @@ final class SharedResult: Sendable {
             validity.withLock { $0 = .running }
             let result: ResultPage = try await run()
             let next = try LiveResult(result, to: footprint.query)
-            last.withLock { $0 = next }
+            try keep(next)
             // The cursor marks the page's end only if it has no offset; otherwise it is the start.
             let page = QueryFootprint.Page(
                 end: result.next?.offset == 0 ? result.next?.cursor : nil,
@@ -51,5 +63,23 @@ final class SharedResult: Sendable {
             validity.withLock { if case .running = $0 { $0 = .current(page) } }
             return next
         }
+    }
+
+    private func keep(_ next: LiveResult) throws {
+        let growth: Int = Self.charge(for: next) - Self.charge(for: last.withLock { $0 })
+        try Self.bytesUsed.withLock { used in
+            guard used + growth <= Self.bytesMax else {
+                throw MeshError(
+                    .busy,
+                    "the large results of live queries may take \(Self.bytesMax >> 20) MiB in all; lower the limit, or select fewer fields"
+                )
+            }
+            used += growth
+        }
+        last.withLock { $0 = next }
+    }
+
+    private static func charge(for result: LiveResult) -> Int {
+        max(0, result.json.count - freeBytes)
     }
 }

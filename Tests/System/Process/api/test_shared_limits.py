@@ -136,6 +136,27 @@ def test_open_queries_share_the_memory_for_their_expressions(server, staff, ask)
     assert "256 MiB" in beside_a_till(server, ask, lambda: fill_and_leave(server, 8, staff, "/v1/query/left", query))
 
 
+def test_large_live_results_share_their_memory(server, staff, ask):
+    for number in range(7):
+        assert server.put(f"left/large/{number}", {"name": "large", "note": "x" * 60_000}).status == 201
+
+    def page(stack, limit):
+        return follow(server, stack, staff, "/v1/query/left", {"selector": {"name": "large"}, "limit": limit})
+
+    def fill():
+        with ExitStack() as stack:
+            pages = (page(stack, limit) for limit in range(10, 200))
+            refused = next(response for response in pages if response.status != 200)
+            # One more subscriber of a result takes no memory.
+            return refused.status, json.load(refused)["detail"], page(stack, 10).status
+
+    status, detail, shared = beside_a_till(server, ask, fill)
+    assert (status, shared) == (503, 200)
+    assert "64 MiB" in detail
+    with ExitStack() as stack:
+        eventually(lambda: page(stack, 1000).status == 200, "memory for a result")
+
+
 def test_meshctl_refuses_to_read_a_huge_file(server):
     path = server.sandbox.path / "huge.json"
     with path.open("wb") as file:
