@@ -78,28 +78,6 @@ class TypoTests(suite.Fixture, unittest.TestCase):
         valid = {"doc.gt": 0, "doc.lines": {"$elemMatch": {"n": {"$gt": 0}}}, "$not": {"cents": 0}}
         self.assertEqual(self.configure("source", filter=valid, value="doc.a").check().returncode, ExitCode.SUCCESS)
 
-    def test_unknown_or_omitted_sites_and_a_constant_key_get_warnings(self):
-        shop = self.mesh.join("shop", "s1")
-        shop.start("--mesh-seeds", self.first.address)
-        self.addCleanup(shop.stop)
-        eventually(lambda: b'"s1"' in self.first.http("GET", "/v1/sites").body, "the shop")
-        eventually(lambda: "Mesh-Warning" in self.first.http("GET", f"/v1/records/{self.name}").headers, "its site")
-        self.restart("source")
-        for key in "123":
-            self.sql(f"INSERT INTO $T VALUES ({key})")
-            eventually(lambda key=key: key in self.keys(), "the row")
-        self.runner.stop()
-        self.assertEqual(self.runner.logs[-1].read_text().count("no site was given"), 1)
-        self.assertNotIn("warning", self.configure("source", site="s1").check().stdout)
-        self.runner.settings["sinks"]["out"] = self.sink | {"sites": ["hq", "s1", "s2"]}
-        result = self.configure("source", site="sl").check()
-        self.assertEqual(result.returncode, ExitCode.SUCCESS)
-        self.assertIn("warning source it: the server knows no site 'sl'\n", result.stdout)
-        self.assertIn("warning sink out: the server knows no site 's2'\n", result.stdout)
-        self.source = {"type": "mqtt", "url": "mqtt://127.0.0.1:1", "topic": "#", "namespace": self.name}
-        report = self.configure("source", key="json.id").check().stdout
-        self.assertIn("warning source it: every message has the key 'json.id'", report)
-
     def test_a_mapping_that_excludes_every_row_keeps_the_mirror(self):
         self.sql("INSERT INTO $T VALUES (1, 100), (2, 200)")
         self.restart("source", filter={"cents": "100"})
@@ -141,3 +119,28 @@ class TypoTests(suite.Fixture, unittest.TestCase):
         self.await_warning(warning)
         self.put(self.name, "tea", {"price": {"cnets": 1}})
         self.await_warning(None)
+
+    def test_unknown_or_omitted_sites_and_a_constant_key_get_warnings(self):
+        """This comes last, because the other tests name no site, which needs a mesh without shops."""
+        # A centre with records of its own may be a shop, so it is not refused.
+        self.first.http("PUT", f"/v1/records/{self.name}/own?site=hq", 1)
+        shop = self.mesh.join("shop", "s1")
+        shop.start("--mesh-seeds", self.first.address)
+        self.addCleanup(shop.stop)
+        eventually(lambda: b'"s1"' in self.first.http("GET", "/v1/sites").body, "the shop")
+        eventually(lambda: "Mesh-Warning" in self.first.http("GET", f"/v1/records/{self.name}").headers, "its site")
+        self.restart("source")
+        for key in "123":
+            self.sql(f"INSERT INTO $T VALUES ({key})")
+            eventually(lambda key=key: key in self.keys(), "the row")
+        self.runner.stop()
+        self.assertEqual(self.runner.logs[-1].read_text().count("no site was given"), 1)
+        self.assertNotIn("warning", self.configure("source", site="s1").check().stdout)
+        self.runner.settings["sinks"]["out"] = self.sink | {"sites": ["hq", "s1", "s2"]}
+        result = self.configure("source", site="sl").check()
+        self.assertEqual(result.returncode, ExitCode.SUCCESS)
+        self.assertIn("warning source it: the server knows no site 'sl'\n", result.stdout)
+        self.assertIn("warning sink out: the server knows no site 's2'\n", result.stdout)
+        self.source = {"type": "mqtt", "url": "mqtt://127.0.0.1:1", "topic": "#", "namespace": self.name}
+        report = self.configure("source", key="json.id").check().stdout
+        self.assertIn("warning source it: every message has the key 'json.id'", report)

@@ -205,7 +205,7 @@ class Releases(ConsoleTest):
     def test_audit_entries_are_sentences(self):
         self.mesh.namespace(self.centre, "notes", "register", "site")
         self.centre.http("PUT", "/v1/records/notes/a%2Bb%20c?site=york", "x", bearer(self.operator))
-        self.centre.http("PUT", "/v1/records/notes/%241%2F%C3%A9", "x", bearer(self.operator))
+        self.centre.http("PUT", "/v1/records/notes/%241%2F%C3%A9?site=hq", "x", bearer(self.operator))
         self.centre.http("DELETE", "/v1/records/notes/%241%2F%C3%A9", headers=bearer(self.operator))
         self.open(self.centre, self.operator)
         self.click("Access")

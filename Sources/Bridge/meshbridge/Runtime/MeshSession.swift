@@ -100,7 +100,14 @@ final class MeshSession: Sendable {
         var options = NodeClient.WriteOptions()
         (options.ack, options.wait) = (ack ?? "local", Self.ackWait)
         let batch = BatchRequest(namespace: namespace, writes: writes)
-        let result = try await site.ask { [options] in try await $0.batch(batch, options: options) }
+        let result: WriteView
+        do {
+            result = try await site.ask { [options] in try await $0.batch(batch, options: options) }
+        } catch let problem as Problem where problem.code == ErrorCode.badSite.rawValue {
+            // The centre's first write to a namespace must name its site.
+            options.site = try await identify().site
+            result = try await site.ask { [options] in try await $0.batch(batch, options: options) }
+        }
         try result.requireDurable()
         return result
     }

@@ -3,6 +3,7 @@
 internal import MeshAPI
 internal import MeshCore
 internal import MeshReplication
+internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 internal import Synchronization
@@ -18,6 +19,8 @@ package final class KnownSites: Sendable {
     private let engine: EngineHandle
     /// Caches the servers of each site. It is read again before any warning.
     private let servers: Mutex<[String: [NodeID]]> = Mutex([:])
+    /// The per-site namespaces in which the centre is known to have records of its own.
+    private let usedByCentre: Mutex<Set<String>> = Mutex([])
     private let hasOtherSites: Atomic<Bool>
     /// The latest version of the certificates that was searched for another site.
     private let searchedVersion: Atomic<Int> = Atomic(-1)
@@ -49,25 +52,43 @@ package final class KnownSites: Sendable {
     /// Whether this server belongs to a site. A shard also belongs to the centre's original site.
     package func isOwn(_ site: String) -> Bool { site == ticket.site || site == ticket.defaultSite }
 
-    /// Refuses a write without a site at the centre, unless a till could have sent it.
+    /// Refuses a write without a site at the centre, unless a till there is likely to have sent it.
     ///
     /// The centre may itself be a shop, whose tills name no site. They use neither the admin socket
-    /// nor a namespace that only the centre writes. `meshctl bridge` means the centre's bridges.
+    /// nor a namespace that only the centre writes. They add to a log, or to records that the centre
+    /// has already. `meshctl bridge` means the centre's bridges.
     package func checkWriteWithoutSite(to namespaces: some Sequence<String>, by access: Access)
         throws
     {
         guard try isCentreOfOthers() else { return }
+        var (unused, isSale): (String?, Bool) = (nil, false)
         // A file's access is checked later, and a refusal must not reveal a namespace.
         for name in namespaces
         where name != ConnectorKeys.defaultNamespace && access.hasAnyGrant(name) {
             guard let policy = try store.policies.current(of: name), policy.audience == .site,
-                policy.writers != .nobody, access.isAdmin || !policy.letsSitesWrite
+                policy.writers != .nobody
             else { continue }
-            throw MeshError(
-                .badSite,
-                "'\(name)' has separate records for each site, and no site was given; name a site, or '\(ticket.defaultSite)' for the centre's own records"
-            )
+            if access.isAdmin || !policy.letsSitesWrite { throw missingSite(for: name) }
+            isSale = isSale || policy.merge == .log
+            if try !centreMayUse(policy.scope(of: name, site: ticket.defaultSite)) { unused = name }
         }
+        if let unused, !isSale { throw missingSite(for: unused) }
+    }
+
+    private func missingSite(for namespace: String) -> MeshError {
+        MeshError(
+            .badSite,
+            "'\(namespace)' has separate records for each site, and no site was given; name a site, or '\(ticket.defaultSite)' for the centre's own records"
+        )
+    }
+
+    private func centreMayUse(_ scope: Scope) throws -> Bool {
+        if usedByCentre.withLock({ $0.contains(scope.namespace) }) { return true }
+        guard try store.knownCounts()[scope, default: 0] > 0 else {
+            return store.accessScopes.missingRecords.mayAffect(scope)
+        }
+        usedByCentre.withLock { _ = $0.insert(scope.namespace) }
+        return true
     }
 
     /// A warning if `site` is unknown, or is nil although one of the namespaces is per site.

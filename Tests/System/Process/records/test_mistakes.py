@@ -19,9 +19,9 @@ class TestAtTheCentre:
         centre, shop = shared_mesh.join("centre"), shared_mesh.join("a", "s1")
         centre.start()
         shared_mesh.namespace(centre, "prices", "register", "site", "central")
-        for name in ("carts", "meshbridge"):
+        for name in ("carts", "notes", "meshbridge"):
             shared_mesh.namespace(centre, name, "register", "site")
-        for name, merge in (("orders", "log"), ("tabs", "fields")):
+        for name, merge in (("orders", "log"), ("stock", "counter"), ("tabs", "fields")):
             shared_mesh.namespace(centre, name, merge, "site")
         shop.start("--mesh-seeds", centre.address)
         shop.wait_until_caught_up()
@@ -47,8 +47,16 @@ class TestAtTheCentre:
         assert refusal(centre.admin("PUT", f"/v1/records/{name}/slip", 1)) == "bad_site"
         assert centre.http("GET", f"/v1/records/{name}/slip?site=hq").status == HTTPStatus.NOT_FOUND
 
-    def test_a_till_and_a_request_to_a_bridge_need_none(self, centre):
-        assert centre.http("PUT", "/v1/records/tabs/1", {"a": 1}).status == HTTPStatus.CREATED
+    def test_an_application_needs_one_until_the_centre_has_such_records(self, centre):
+        assert refusal(centre.http("PUT", "/v1/records/notes/1", 1)) == "bad_site"
+        for path in ("notes/1?site=hq", "notes/2"):
+            assert centre.http("PUT", f"/v1/records/{path}", 1).status == HTTPStatus.CREATED
+
+    def test_a_sale_and_a_request_to_a_bridge_need_none(self, centre):
+        order = {"namespace": "orders", "op": "put", "key": "1", "value": 1}
+        taking = {"namespace": "stock", "op": "increment", "key": "tea", "by": -1}
+        keyed = {"Idempotency-Key": "once"}
+        assert centre.http("POST", "/v1/batch", {"writes": [taking, order]}, keyed).status == HTTPStatus.OK
         assert centre.admin("PUT", "/v1/records/meshbridge/a", 1).status == HTTPStatus.CREATED
 
     def test_a_batch_names_one_site(self, centre):

@@ -260,7 +260,7 @@ class TestRequestsAcrossTheMesh:
     def partitions(self, fleet, centre, servers):
         """The centre takes stock of three kinds, and is then split."""
         add(centre, {"central": 100}, "", namespace="cards")
-        add(centre, {"own": 2}, "")
+        add(centre, {"own": 2}, "site=hq")
         add(centre, {"soup": 7}, "site=later")
         fleet.begin_split("hq", ["p1", "p2"])
         fleet.finish_split("hq")
