@@ -72,7 +72,6 @@ class Network:
             "MESH_DISCOVERY_ENABLED=false",
             "MESH_HTTP_ANNOUNCE=false",
             f"MESH_HTTP_LISTEN={HOST}:{server.http_port}",
-            "MESH_HTTP_LOOPBACK=token",
             f"MESH_HTTP_URLS=http://{HOST}:{server.http_port}",
             f"MESH_MESH_LISTEN={server.address}",
             f"MESH_MESH_PROXY=http://{HOST}:{proxy_port}",

@@ -24,8 +24,6 @@ def test_a_new_server_of_an_old_mesh_keeps_its_urls_and_its_remedy_works(sandbox
         assert "Content-Security-Policy" not in one.http("GET", PAGE).headers
     eventually(lambda: server.ctl("check", check=False).returncode == 0, "a healthy server")
     assert not server.ctl("check", check=False).stderr
-    probable = server.http("GET", "/v1/whoami", headers={"Host": "10.1.2.3"})
-    assert probable.status == 401 and "proxy" in probable.json()["detail"]
     assert server.http("GET", "/v1/whoami", headers={"Via": "1.1 proxy"}).status == 401
 
     setting, port = re.search(r"set '(.*?)'.* port (\d+)", server.ctl("status", check=False).stderr).groups()

@@ -7,6 +7,7 @@ import sys
 
 import pytest
 from harness import TOP
+from harness.sandbox import OPEN_LOOPBACK
 
 from .compat.released import PREVIOUS
 
@@ -36,6 +37,9 @@ with Sandbox() as sandbox:
 def tree(sandbox):
     archive = subprocess.check_output(["git", "archive", PREVIOUS], cwd=TOP)
     subprocess.run(["tar", "-x"], input=archive, cwd=sandbox.path, check=True)
+    # The changelog's step for programs that call loopback without a token.
+    source = sandbox.path / "tools/harness/sandbox.py"
+    source.write_text(source.read_text().replace("self.env |= {", f"self.env |= {OPEN_LOOPBACK} | {{"))
     return sandbox.path
 
 

@@ -59,6 +59,7 @@ def test_an_applied_fleet_file_shows_no_difference_and_takes_a_change(sandbox, e
 
 @each_release("settings", since="0.4.0")
 def test_a_server_keeps_its_working_settings_and_its_failure_until_a_correction(sandbox, expected):
+    sandbox.use_default_loopback()
     shop = Server(sandbox, "shop")
     shop.start()
     assert shop.http("GET", "/v1/namespaces").status == 401

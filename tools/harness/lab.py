@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Self
 
-from .sandbox import BIN, TOP
+from .sandbox import BIN, OPEN_LOOPBACK, TOP
 
 
 class Lab:
@@ -20,7 +20,7 @@ class Lab:
         self, prefix: str, directory: Path, programs: Path | None = None, timeout: float | None = None
     ) -> None:
         self.timeout = timeout
-        self.env = os.environ | {"LAB_PREFIX": prefix, "LAB_DIR": str(directory)}
+        self.env = os.environ | OPEN_LOOPBACK | {"LAB_PREFIX": prefix, "LAB_DIR": str(directory)}
         self.env["LAB_BIN"] = str(programs or os.environ.get("LAB_BIN", BIN))
 
     def __enter__(self) -> Self:

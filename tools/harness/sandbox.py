@@ -20,6 +20,8 @@ BIN: Path = Path(os.environ.get("HOLDFAST_BIN", TOP / ".build/debug")).resolve()
 _RUNNER: str = "holdfastPackageTests.xctest"
 # The build that is packaged has no tests.
 SWIFT_TESTS: Path = (BIN if (BIN / _RUNNER).exists() else TOP / ".build/debug") / _RUNNER
+# Lets tests call loopback without a token. A flag overrides it, but mesh.yaml and the fleet file do not.
+OPEN_LOOPBACK: dict[str, str] = {"MESH_HTTP_LOOPBACK": "open"}
 
 T = TypeVar("T")
 
@@ -81,6 +83,7 @@ class Sandbox:
         self.env = {name: value for name, value in os.environ.items() if not name.startswith("MESH_")}
         self.env |= {"XDG_CONFIG_HOME": str(self.path / "config"), "TMPDIR": str(self.path)}
         self.env["XDG_CACHE_HOME"] = str(self.path / "cache")
+        self.env |= OPEN_LOOPBACK
         self._processes: list[subprocess.Popen[bytes]] = []
 
     def __enter__(self) -> Self:
@@ -92,6 +95,10 @@ class Sandbox:
             process.wait()
         # Children of those processes, such as a browser's, may still be writing.
         shutil.rmtree(self.path, ignore_errors=True)
+
+    def use_default_loopback(self) -> None:
+        """Leave http.loopback to the default and to the settings of the servers that start from now on."""
+        self.env = {name: value for name, value in self.env.items() if name not in OPEN_LOOPBACK}
 
     def run(
         self,

@@ -75,6 +75,7 @@ class Shell:
         self._outputs = sandbox.path / "outputs"
         self._outputs.mkdir()
         self._count = 0
+        sandbox.use_default_loopback()
         # Debian's Python comes first, because it has httpx for the client.
         path = f"{sandbox.programs}:/usr/bin:{os.environ['PATH']}"
         self._process = subprocess.Popen(

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshContent
 package import MeshCore
 
 /// Finds the health issues that affect this server's clients: refused or slow requests, expiring
@@ -9,6 +10,8 @@ package struct ClientFacts: Sendable {
     package var tokensWithExpiry: [(name: String, lifetime: Duration, remaining: Duration)] = []
     /// Whether the site has a valid token with which an application can write.
     package var canTokensWrite: Bool = true
+    /// When a local program was last refused for lack of a token, during the `LoopbackWatch`.
+    package var localRefusal: Instant?
     package var failingURL: (url: String, cause: String)?
     /// The public certificate that the server presents.
     package var publicCertificate: (lifetime: Duration, remaining: Duration)?
@@ -26,14 +29,25 @@ package struct ClientFacts: Sendable {
     /// A crash loop is three crashes in a row, and therefore four starts.
     package static let startsNeeded: Int = 4
     private static let crashLoopSeconds: UInt32 = 6 * 3600
+    /// One refusal must outlast a trial, or else the halt of a rollout and the site's turns.
+    private static let lockoutTime: Duration = .seconds(1800)
     private static let lifetimeMin: Duration = .seconds(7 * 86_400)
     private static let expiryWarning: Duration = .seconds(30 * 86_400)
 
     package init() {}
 
+    package func locksOutLocalProgram(at now: Instant) -> Bool {
+        localRefusal.map { now.since($0) < Self.lockoutTime } ?? false
+    }
+
     /// - Parameter now: the time on a clock that started with the server.
     package func issues(of server: String, at now: Instant) -> [HealthIssue] {
         var traffic: [HealthIssue] = requests.issues(of: server, canTokensWrite: canTokensWrite)
+        if locksOutLocalProgram(at: now) {
+            traffic.insert(
+                HealthIssue(.requestsRefused, server, with: [.cause: .text(LoopbackWatch.cause)]),
+                at: 0)
+        }
         if let slowDiskSync {
             traffic.removeAll { $0.code == .requestsSlow }
             traffic.append(

@@ -270,6 +270,7 @@ final class APIHandler: RequestHandler {
                 observer.anonymousCaller = refusal.caller
                 if let reason = refusal.reason { problem = Problem(.unauthorised, reason) }
             }
+            if problem == .localTokenMissing { observer.observeLocalRefusal(of: request) }
             try countRequest(request, of: .anonymous)
             throw problem
         }
@@ -292,7 +293,7 @@ final class APIHandler: RequestHandler {
     }
 
     /// Admits a request for published content, and returns its client. Returns nil for a
-    /// short-lived content pass, because a cached response could outlast the pass.
+    /// short-lived content pass or a probe, because a cached response could outlast them.
     private func viewer(of request: Request, for observer: inout ClientObserver) throws -> Access? {
         if configuration.contentOpen {
             try gate.checkHost(request)
@@ -303,6 +304,12 @@ final class APIHandler: RequestHandler {
             try gate.checkHost(request)
             try countRequest(request, of: issuer)
             try countConnection(of: request)
+            return nil
+        }
+        // The operator's probe command has only a URL.
+        if request.isFromThisHost, content.isProbing(request.path) {
+            try gate.checkHost(request)
+            try countRequest(request, of: .anonymous)
             return nil
         }
         // Pages of any origin may display published content.

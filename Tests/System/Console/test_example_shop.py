@@ -20,6 +20,7 @@ class ExampleShop(ConsoleTest):
     def start(self, dev):
         flags = ["--dev", "--example=shop", "--data=kept", f"--http-listen=127.0.0.1:{dev.http_port}"]
         flags.append(f"--http-hosts={LAN_HOST}")
+        self.sandbox.use_default_loopback()
         dev.process = self.sandbox.spawn(self.sandbox.path / "meshd", *flags, log=dev.log)
         dev.wait_for_log("meshd: ready")
         banner = dev.log.read_text()

@@ -14,9 +14,17 @@ def test_apt_installs_a_signed_package_and_a_failure_restores_the_previous_one(c
     command(sys.executable, "tools/packaging/tests/installer.py", BIN)
 
 
-def test_a_fleet_of_the_previous_release_upgrades_by_its_own_installer_and_loses_no_order(command, sandbox):
+@pytest.fixture
+def old_package(sandbox):
     programs = old_programs()
     # The release's own script adds its units and its maintainer scripts.
     package = [programs.parents[1] / "tools/package", "--fast", "--programs", programs, "--out", sandbox.path]
-    old = subprocess.check_output(package, text=True).strip()
-    command(sys.executable, "tools/packaging/tests/fleet_upgrade.py", old, BIN)
+    return subprocess.check_output(package, text=True).strip()
+
+
+def test_a_fleet_of_the_previous_release_upgrades_by_its_own_installer_and_loses_no_order(command, old_package):
+    command(sys.executable, "tools/packaging/tests/fleet_upgrade.py", old_package, BIN)
+
+
+def test_its_installer_undoes_an_upgrade_that_locks_out_a_local_program_and_says_what_to_do(command, old_package):
+    command(sys.executable, "tools/packaging/tests/fleet_upgrade.py", old_package, BIN, "--lockout")

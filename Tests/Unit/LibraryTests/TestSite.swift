@@ -87,7 +87,7 @@ final class TestSite {
         let arguments = [
             "meshd", "--data", data, "--store-volatile", "--discovery-enabled=false",
             "--mesh-listen", link.address, "--http-listen", http.address,
-            "--http-urls=http://\(http.address)",
+            "--http-urls=http://\(http.address)", "--http-loopback=open",
         ]
         let process = try Subprocess(
             programs + "/meshd", arguments: arguments + seeds + flags, streams: [1: log, 2: log],

@@ -44,6 +44,12 @@ import Testing
         #expect(next.remark(on: issues) == (wasHalted ? remark : ""))
     }
 
+    @Test func `reports the whole remedy for a local program that it has locked out`() {
+        let undone = after(.healthy).undoing(
+            isHalted: true, issues: ["requests_refused"], explanation: LoopbackWatch.failure)
+        #expect(undone?.reason.hasSuffix(LoopbackWatch.failure) == true)
+    }
+
     @Test func `is undone only after a halt, and only for a new issue of clients`() throws {
         let installed: Installation = after(.healthy)
         let issues: Set<String> = ["requests_refused"]

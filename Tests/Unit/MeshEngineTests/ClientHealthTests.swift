@@ -198,3 +198,10 @@ private struct ClientHarness {
         #expect(harness.run(5, [Traffic(served: 1)]) == (isDue ? [.tokenExpiring] : []))
     }
 }
+
+@Test func `one refused local program is an issue for half an hour`() {
+    var harness = ClientHarness()
+    harness.facts.localRefusal = harness.now
+    #expect(harness.run(1795) == [.requestsRefused])
+    #expect(harness.run(5) == [])
+}

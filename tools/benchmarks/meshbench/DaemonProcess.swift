@@ -12,7 +12,7 @@ final class DaemonProcess {
         process.executableURL = URL(fileURLWithPath: program)
         process.arguments = [
             "--data", data, "--mesh-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:17399",
-            "--discovery-interfaces", "lo",
+            "--discovery-interfaces", "lo", "--http-loopback", "open",
         ]
         let pipe = Pipe()
         process.standardError = pipe

@@ -17,7 +17,7 @@ from functools import partial
 from pathlib import Path
 
 import images
-from host import Failure, expect, isolate, package_of, run, say, test_run, wait_for
+from host import Failure, expect, get, isolate, package_of, run, say, test_run, wait_for
 from installer import INSTALL, Host
 
 SITES: dict[str, str] = {"centre": "hq", "a": "york", "b": "york"}
@@ -136,10 +136,35 @@ def upgrade_under_load(hosts: dict[str, Host], package: Path) -> None:
     say(f"every server has each of the {len(wanted)} orders once")
 
 
+def undo_lockout(hosts: dict[str, Host], package: Path) -> None:
+    centre = hosts["centre"]
+    open_fleet(hosts)
+    version = centre.version()
+    say("a local program without a token makes one request during the trial")
+    shutil.copy(package, centre.root / "next.deb")
+    centre.sh("meshctl upgrade publish /next.deb --stage site:york --hold 0")
+    for name in SHOP:
+        hosts[name].sh(f"while :; do {INSTALL} || true; sleep 3; done >> /var/log/installer 2>&1 &")
+
+    def status() -> int:
+        return get(ADDRESSES["a"], "/v1/records/orders")[0]
+
+    def advice() -> bool:
+        return f"'http.loopback: open' in the fleet file; restored {version}" in centre.sh(
+            "meshctl upgrade status -o json || true"
+        )
+
+    wait_for("the refusal", status, 401, seconds=ROLLOUT_SECONDS)
+    wait_for("the advice at the centre", advice, seconds=ROLLOUT_SECONDS)
+    expect("the package", hosts["a"].version(), version)
+    wait_for("the local program's access", status, 200)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("old", type=Path, help="the .deb that the hosts start with")
     parser.add_argument("new", type=Path, help="a .deb or a folder of programs")
+    parser.add_argument("--lockout", action="store_true", help="instead lock out a local program; takes 12 minutes")
     arguments = parser.parse_args()
     with test_run("fleet-upgrade", ["procps"]) as work, ExitStack() as cleanup:
         package = package_of(arguments.new, work)
@@ -153,7 +178,7 @@ def main() -> None:
             host.power_on()
             cleanup.callback(host.power_off)
         try:
-            upgrade_under_load(hosts, package)
+            (undo_lockout if arguments.lockout else upgrade_under_load)(hosts, package)
         except Failure:
             for log in sorted([*work.glob("*/var/log/installer"), *work.glob("*/var/log/meshd")]):
                 print(log.relative_to(work), log.read_text()[-3000:], sep="\n")

@@ -68,13 +68,20 @@ struct InstalledServer {
     }
 
     /// The codes of the server's own health issues.
-    func issues() async throws -> Set<String> {
+    func issues() async throws -> Set<String> { Set(try await ownIssues().map(\.code)) }
+
+    func locksOutLocalProgram() async throws -> Bool {
+        try await ownIssues().contains {
+            $0.parameters["cause"]?.description == LoopbackWatch.cause
+        }
+    }
+
+    private func ownIssues() async throws -> [IssueView] {
         let status: StatusView = try await request { try await $0.status() }
         let name: String = "\(status.site)/\(status.node)"
-        let relevant: [IssueView] = (status.issues ?? []).filter {
+        return (status.issues ?? []).filter {
             $0.subject == name && StepVerdict.canBring(cause: $0.parameters["cause"]?.description)
         }
-        return Set(relevant.map(\.code))
     }
 
     func restart(for installation: Installation) async throws -> Installation.Outcome {

@@ -123,7 +123,10 @@ struct Installer {
     /// The clients are already failing, so this waits for the site's turn but not for `hours`.
     private func undo(_ installed: Installation, isHalted: Bool) async throws {
         let issues: Set<String> = try await server.issues()
-        guard var restoration = installed.undoing(isHalted: isHalted, issues: issues),
+        let lockout: String? = try await server.locksOutLocalProgram() ? LoopbackWatch.failure : nil
+        guard
+            var restoration = installed.undoing(
+                isHalted: isHalted, issues: issues, explanation: lockout),
             try InstallerDirectory.canUndo(installed)
         else { return }
         for _ in 0..<Self.turnRequestsMax {

@@ -129,13 +129,17 @@ package struct Installation: Codable, Equatable, Sendable {
 
     /// The restoration that is due if the rollout has halted and this server's clients have a new
     /// issue, as happens when they start hours after the installation.
-    package func undoing(isHalted: Bool, issues: Set<String>) -> Installation? {
+    ///
+    /// - Parameter explanation: is reported in place of the issues' codes.
+    package func undoing(
+        isHalted: Bool, issues: Set<String>, explanation: String? = nil
+    ) -> Installation? {
         let cause: String = remark(on: issues)
         guard isHalted, keepsPackages, !cause.isEmpty else { return nil }
         var next: Installation = self
         next.mayHaveMigrated = true
         next.isPostponed = nil
-        next.giveUp("is unhealthy: \(cause)")
+        next.giveUp("is unhealthy: \(explanation ?? cause)")
         return next
     }
 

@@ -52,6 +52,8 @@ final class ContentQueue: Sendable {
     private let isReloadQueued: Atomic<Bool> = Atomic(false)
     private let probeCommand: String?
     let probeOrigin: Mutex<String?> = Mutex(nil)
+    /// How many probe commands are running for each channel.
+    let runningProbes: Mutex<[String: Int]> = Mutex([:])
     private let connections: LinkTable
     let clock: any NodeClock
     private let queue = DispatchQueue(label: "mesh.content")
@@ -159,6 +161,8 @@ final class ContentQueue: Sendable {
         case .probe(let channel, let number, let run):
             guard let probeCommand else { return }
             DispatchQueue.global().async {
+                self.runningProbes.withLock { $0[channel, default: 0] += 1 }
+                defer { self.runningProbes.withLock { $0[channel, default: 0] -= 1 } }
                 let (outcome, error) = ProbeCommand.run(
                     probeCommand,
                     on: number, of: channel, origin: self.probeOrigin.withLock { $0 })

@@ -25,6 +25,13 @@ package struct ContentService: Sendable {
     /// Tells probes where this host reaches `/content`.
     package func setProbeOrigin(_ origin: String?) { queue.probeOrigin.withLock { $0 = origin } }
 
+    /// Whether a request's path is in a channel whose probe command is running.
+    package func isProbing(_ path: String) -> Bool {
+        queue.runningProbes.withLock { probes in
+            probes.contains { $0.value > 0 && path.hasPrefix("/content/\($0.key)/") }
+        }
+    }
+
     // MARK: Reading
 
     /// The release that each channel serves now. Does no I/O.

@@ -50,6 +50,7 @@ struct HealthText {
     // MARK: Clients
 
     var requests: String {
+        if issue.text(.cause) == LoopbackWatch.cause { return "a program on its own host" }
         let share: String? = issue.number(.percent).map {
             "\($0) % of the \(issue.text(.reason) ?? "requests")"
         }
@@ -73,6 +74,8 @@ struct HealthText {
     var refusalAdvice: String {
         switch text(.cause, "") {
         case "token_expired": extensionAdvice
+        case LoopbackWatch.cause:
+            "give the program a token, or set http.loopback in the fleet file: 'open' admits every user of the host, and 'token' confirms the refusal"
         case "token_revoked", "unauthorised": tokenAdvice
         case "forbidden":
             "compare the grants in 'meshctl token list \(siteOption)' with the application's needs"

@@ -53,6 +53,7 @@ final class NodeParts: Sendable {
         (self.configuration, self.clock) = (configuration, clock)
         uploads = ActiveUploads(clock: clock)
         logger = activityLog.recording(base, clock: clock)
+        let loopbackFile = LoopbackWatchFile(in: configuration.directory)
         storage = try backend.open(configuration, key: key, logger: logger, clock: clock)
         let (store, directory) = (storage.store, configuration.dataDirectory)
         group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -68,7 +69,9 @@ final class NodeParts: Sendable {
         disk = DiskMonitor(
             writer: store.writer, directory: configuration.directory, logger: logger, clock: clock
         ) { [engine] in engine.post(.hostState($0)) }
-        clients = ClientMonitor(store: store.reader, disk: disk, directory: directory, clock: clock)
+        clients = ClientMonitor(
+            store: store.reader, disk: disk, directory: directory, loopbackFile: loopbackFile,
+            clock: clock)
         rejections = RejectionMonitor(logger: logger, clock: clock)
         growth = GrowthMonitor(store: store.reader, directory: directory, clock: clock)
         content = try ContentQueue(

@@ -36,6 +36,10 @@ extension Access {
 extension Problem {
     static let unauthorised = Problem(
         .unauthorised, "a valid token is required (Authorization: Bearer …)")
+    static let localTokenMissing: Problem = Problem(
+        .unauthorised,
+        "a valid token is required (Authorization: Bearer …), on the server's own host too; declare one in the fleet file or run 'meshctl token create', or else open all records to every user of this host with the setting 'http.loopback: open'"
+    )
     static let originRefused = Problem(
         .originRefused, "the request's origin is not listed in http.origins")
 

@@ -31,16 +31,9 @@ struct Gatekeeper: Sendable {
         }
         // An invalid cookie is ignored, but an invalid `Authorization` header is an error.
         if request.headers.has(.authorization) { throw Problem.unauthorised }
-        guard !configuration.loopbackNeedsToken, request.peer.isLoopback else {
-            throw Problem.unauthorised
-        }
-        if let evidence = ProxyDetection.evidence(
-            in: request, port: configuration.address(for: audience)?.port)
-        {
-            throw Problem(
-                .unauthorised,
-                "a valid token is required, because the request seems to come through a proxy (\(evidence)); a local program can instead call localhost with HTTP/1.1"
-            )
+        guard request.isFromThisHost else { throw Problem.unauthorised }
+        if configuration.loopbackNeedsToken {
+            throw Self.secret(of: request) == nil ? Problem.localTokenMissing : Problem.unauthorised
         }
         return .local
     }
@@ -195,4 +188,11 @@ struct Gatekeeper: Sendable {
         .crossOriginResourcePolicy: "same-origin",
         .xContentTypeOptions: "nosniff",
     ]
+}
+
+extension Request {
+    /// Whether it came on loopback, and does not declare that a proxy has forwarded it.
+    var isFromThisHost: Bool {
+        peer.isLoopback && !FieldName.proxyHeaders.contains { headers.has($0) }
+    }
 }

@@ -108,6 +108,7 @@ final class PageOrigin: Sendable {
         guard let called = Address(request.authority), SiteOrigins.isLoopback(called.bareHost),
             called.port == configuration.address(for: .apps)?.port
         else { return false }
-        return ProxyDetection.evidence(in: request, port: called.port) != nil
+        // No browser speaks HTTP/1.0, but nginx's bare `proxy_pass` does.
+        return request.isHTTP10 || FieldName.proxyHeaders.contains { request.headers.has($0) }
     }
 }

@@ -19,6 +19,8 @@ struct ClientObserver: Sendable {
     ]
     private static let interactivePaths: Set<Substring> = ["records", "batch", "query"]
     private static let bulkPaths: Set<Substring> = ["files", "changes", "statements"]
+    /// What a browser requests before its user can sign in to the console.
+    private static let signInPaths: Set<String> = ["/v1/whoami", "/favicon.ico"]
     private static let bulkBytes: Int = 16 << 10
 
     let monitor: ClientMonitor
@@ -44,6 +46,11 @@ struct ClientObserver: Sendable {
             return
         }
         monitor.count(caller, at: peer.address ?? "", isWrite: false, failure: nil, times: count)
+    }
+
+    func observeLocalRefusal(of request: Request) {
+        if request.headers.has(.secFetchSite), Self.signInPaths.contains(request.path) { return }
+        monitor.countLocalRefusal()
     }
 
     func observe(_ request: Request, _ response: Response, since start: NIODeadline) {

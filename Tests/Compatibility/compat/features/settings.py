@@ -10,6 +10,7 @@ from .recording import Recording, stop
 
 
 def record(mesh: Recording) -> None:
+    mesh.sandbox.use_default_loopback()
     centre, shop = mesh.join("centre"), mesh.join("shop", "york")
     centre.start()
     shop.start("--mesh-seeds", centre.address)

@@ -75,16 +75,16 @@ def test_a_cache_gives_nobody_the_response_to_another(centre, proxy, bearer):
         assert centre.get(path).headers.get_all("Cache-Control") == ["no-store"], path
 
 
-def test_only_direct_clients_and_tunnels_have_loopback_trust(sandbox, centre, proxy):
+def test_no_proxy_passes_on_any_access_by_default(sandbox, centre, proxy):
+    assert centre.get(MENU, {"X-Forwarded-Proto": "https"}).status == 401
+    assert centre.get(MENU, {"Host": "localhost:9000"}).status == 200
     centre.stop()
+    sandbox.use_default_loopback()
     centre.start("--http-hosts=shop.test")
-    marks = [{"Host": "10.1.2.3"}, {"Host": "shop.test"}, {"Host": "shop.test:8080"}, {"X-Forwarded-Proto": "https"}]
+    marks = [{"Host": "10.1.2.3"}, {"Host": "shop.test"}, {"Host": "localhost:9000"}, {"X-Forwarded-Proto": "https"}]
     for refused in request(proxy, "PUT", f"{MENU}/soup", 1), *(centre.get(MENU, mark) for mark in marks):
-        assert refused.status == 401 and "through a proxy" in refused.json()["detail"]
+        assert refused.status == 401
     assert "must preserve Host" in request(proxy, "GET", "/content/web/", headers=NAVIGATION).json()["detail"]
-    for host in "localhost:9000", "127.0.0.1:9000", "[::1]:9000", "0.0.0.0:9000", f"shop.test:{centre.http_port}":
-        assert centre.get(MENU, {"Host": host}).status == 200, host
-    sandbox.run("/usr/bin/curl", "-sSf", "--noproxy", "*", "--http1.0", f"http://127.0.0.1:{centre.http_port}{MENU}")
 
 
 @pytest.mark.root
@@ -96,6 +96,7 @@ def test_the_example_in_the_manual(sandbox, centre, bearer):
     centre.publish({"index.html": b"Soup"})
     centre.stop()
     centre.http_port = 7373
+    sandbox.use_default_loopback()
     centre.start("--config=mesh.yaml")
     eventually(lambda: centre.get("/content/web/", bearer).status == 200, "the page")
     api, pages = "https://shop1.example", "https://shop1.example:10443"

@@ -14,6 +14,7 @@ from harness import ExitCode, Mesh, Sandbox, Server, eventually, request
 class DevMesh(unittest.TestCase):
     def setUp(self):
         self.sandbox = self.enterContext(Sandbox())
+        self.sandbox.use_default_loopback()
 
     def start(self, *flags, name="dev"):
         dev = Server(self.sandbox, name)

@@ -49,7 +49,8 @@ class Check(unittest.TestCase):
 
     def test_reload(self):
         settings = self.sandbox.path / "mesh.yaml"
-        settings.write_text("")
+        settings.write_text("http:\n  loopback: open\n")
+        self.sandbox.use_default_loopback()
         self.server.start(f"--config={settings}")
         self.sandbox.run("meshd", "--check", *self.server.flags)
         bad = ["http:\n  tls:\n    certificate: no.crt\n    key: no.key\n", f"metrics:\n  listen: {self.taken()}\n"]
@@ -58,6 +59,7 @@ class Check(unittest.TestCase):
             self.server.process.send_signal(signal.SIGHUP)
             self.server.wait_for_log("settings_wrong", count)
             self.assertEqual(self.server.http("GET", "/readyz").status, 200)
+        self.assertEqual(self.server.http("GET", "/v1/status").status, 200)
         settings.write_text("http:\n  loopback: token\n")
         self.server.process.send_signal(signal.SIGHUP)
         self.server.wait_for_log("meshd: ready", 2)

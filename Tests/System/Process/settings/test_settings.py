@@ -14,6 +14,7 @@ class Settings(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.sandbox = cls.enterClassContext(Sandbox())
+        cls.sandbox.use_default_loopback()
 
     def show(self, content, *flags, name="mesh.yaml", env=None):
         (self.sandbox.path / name).write_bytes(content if isinstance(content, bytes) else content.encode())

@@ -46,9 +46,10 @@ enum HTTPGroup: SettingGroup {
             help: "Advertise the API on the LAN with DNS-SD (true or false)."
         ) { $0.api.isAnnounced = $1 },
         .text(
-            "http.loopback", default: "open",
-            help: "Whether clients on this host need a token: 'open' (no) or 'token' (yes)."
-        ) { $0.api.loopbackNeedsToken = $1.lowercased() == "token" },
+            "http.loopback", default: "token",
+            help:
+                "Whether clients on this host need a token: 'token' (yes) or 'open' (no, as with --dev)."
+        ) { $0.api.loopbackNeedsToken = $1.lowercased() != "open" },
         .text("http.tls.certificate", help: "The TLS certificate for the HTTP API (PEM file).") {
             $0.api.tls = (certificate: $1, key: "")
         },
@@ -64,6 +65,7 @@ enum HTTPGroup: SettingGroup {
     static func finish(_ settings: inout Settings) throws {
         let given: Set<String> = settings.explicit
         settings.api.isListenExplicit = given.contains("http.listen")
+        settings.api.isLoopbackExplicit = given.contains("http.loopback")
         guard given.contains("http.tls.certificate") == given.contains("http.tls.key") else {
             throw SettingsError("http.tls.certificate and http.tls.key must be set together")
         }
