@@ -76,12 +76,12 @@ package final class ServerTLS: Sendable {
             }
 
             let entry: Mutex<Entry?> = Mutex(nil)
-            /// This counts only if `entry` lacks the name.
-            let own: Mutex<Entry?> = Mutex(nil)
+            /// These count only if `entry` lacks the name.
+            let own: Mutex<[Entry?]> = Mutex([])
 
             func changes(for host: String?) -> NIOSSLContextConfigurationOverride {
                 guard let host else { return .noChanges }
-                let all: [Entry?] = [entry.withLock { $0 }, own.withLock { $0 }]
+                let all: [Entry?] = [entry.withLock { $0 }] + own.withLock { $0 }
                 return all.compactMap(\.self).first { $0.covers(host) }?.changes ?? .noChanges
             }
         }
@@ -160,27 +160,31 @@ package final class ServerTLS: Sendable {
     ///   - leaf: the certificate and its private key, in PEM.
     ///   - byName: another such pair, for the clients that ask for one of its names.
     ///   - direct: a certificate in DER for the key in the file, which needs no issuer. It is for
-    ///     the other clients that connect to one of its addresses.
+    ///     the other clients that ask for one of its hosts, or connect to one.
     package func present(leaf: [UInt8], issuer: [UInt8], byName: Variant?, direct: Variant?) throws
     {
         #if TLS
             try state.withLock { state in
                 let base: TLSConfiguration = state.configuration
                 let context = try NIOSSLContext(configuration: base.presenting(leaf, under: issuer))
-                let own: NamedCertificate.Entry? = try byName.map { pem, names in
+                let first: NamedCertificate.Entry? = try byName.map { pem, names in
                     NamedCertificate.Entry(try base.presenting(pem, under: issuer)) {
                         names.contains($0.lowercased())
                     }
                 }
-                state.direct = try direct.map { der, addresses in
+                var second: NamedCertificate.Entry?
+                state.direct = try direct.map { der, hosts in
                     var configuration: TLSConfiguration = base
                     configuration.certificateChain = [
                         .certificate(try NIOSSLCertificate(bytes: der, format: .der))
                     ]
-                    return (try NIOSSLContext(configuration: configuration), addresses)
+                    second = NamedCertificate.Entry(configuration) {
+                        hosts.contains($0.lowercased())
+                    }
+                    return (try NIOSSLContext(configuration: configuration), hosts)
                 }
                 state.leaf = context
-                named.own.withLock { $0 = own }
+                named.own.withLock { $0 = [first, second] }
             }
         #endif
     }
@@ -189,7 +193,7 @@ package final class ServerTLS: Sendable {
     package func removeLeaf() {
         #if TLS
             state.withLock { ($0.leaf, $0.direct) = (nil, nil) }
-            named.own.withLock { $0 = nil }
+            named.own.withLock { $0 = [] }
         #endif
     }
 

@@ -5,6 +5,7 @@
 
     extension BoringSSL {
         /// The extension for `X509Certificate.enclosed`. Microsoft offers this arc for any GUID.
+        /// The arc 2.25 will not do, because Go rejects a certificate with so large a number.
         private static let enclosure: String =
             "1.2.840.113556.1.8000.2554.42199.41453.3489.17104.37694.2266359.43090"
 

@@ -22,10 +22,6 @@ package enum CertificateProfile: Hashable, Sendable {
         if case .server = self { false } else { !names.networks.isEmpty }
     }
 
-    package var certifiesAnyAddress: Bool {
-        if case .server = self { false } else { names.networks.isEmpty }
-    }
-
     /// The X.509 extensions in OpenSSL's syntax, which BoringSSL shares.
     package var extensions: [(name: String, value: String)] {
         var all: [String: String] = [

@@ -58,7 +58,7 @@ package struct CertificateSigner: Sendable {
         validity: ClosedRange<Int64>, serial: UInt64 = .random(in: 1 ... .max)
     ) throws -> X509Certificate {
         var enclosed: [UInt8]?
-        if case .issuer(_, let hosts) = profile, profile.constrainsAddresses {
+        if case .issuer(_, let hosts) = profile {
             enclosed = try certify(
                 publicKey, as: .server(hosts), named: "Holdfast server", validity: validity
             ).der

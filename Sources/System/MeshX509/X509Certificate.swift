@@ -32,8 +32,8 @@ package struct X509Certificate: Hashable, Sendable {
     package let subjectNames: NameSet
     /// Whether the name constraints are critical, as version 0.4.0 made them.
     package let hasCriticalConstraints: Bool
-    /// In an issuer that constrains addresses: the authority's own server certificate for the same
-    /// key and hosts, in DER. It is inside, so that tickets, renewals and backups carry it along.
+    /// In an issuer since 0.6.0: the authority's own server certificate for the same key and
+    /// hosts, in DER. It is inside, so that tickets, renewals and backups carry it along.
     package let enclosed: [UInt8]?
     /// Nil if the serial number exceeds 64 bits.
     let serial: UInt64?

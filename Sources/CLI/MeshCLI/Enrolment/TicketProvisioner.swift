@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import MeshReplication
 import MeshTrust
 import MeshX509
 
@@ -12,7 +13,7 @@ struct TicketProvisioner {
         guard files.contains(where: { declared.contains($0.ticket.site) }) else { return files }
         let signer: CertificateSigner? = try signer()
         var warnings: Set<String> = []
-        defer { for warning in warnings.sorted() { Console.report("! \(warning)") } }
+        defer { for warning in warnings.sorted() { Console.warn(warning) } }
         return try files.map { plain in
             let ticket: Ticket = plain.ticket
             guard declared.contains(ticket.site) else { return plain }
@@ -38,8 +39,11 @@ struct TicketProvisioner {
         let rules = TicketCertificates(authority: signer.certificate)
         let names = try SiteNames(declared: declared.state.declared("site", for: .site(site)))
         if let warning = rules.shortfall(for: names) { warnings.insert(warning) }
+        let shared: NameSet = SiteNames.sharedAddress(of: node, at: site) {
+            declared.state.declared(RemoteSettings.topic, for: $0)
+        }
         return try signer.issue(
-            try rules.profile(for: names),
+            try rules.profile(for: names, shared: shared),
             named: TicketCertificates.commonName(site: site, node: node),
             validity: try rules.validity(now: Int64(SigningClock.now / 1000))
         ).pem
@@ -47,12 +51,12 @@ struct TicketProvisioner {
 
     private func signer() throws -> CertificateSigner? {
         guard CertificateSigner.isAvailable else {
-            Console.report(
-                "! this program was built without TLS, so the tickets have no certificates")
+            Console.warn(
+                "this program was built without TLS, so the tickets have no certificates")
             return nil
         }
         guard folder.hasFile("tls.key") else {
-            Console.report("! \(folder.path) lacks tls.key, so the tickets have no certificates")
+            Console.warn("\(folder.path) lacks tls.key, so the tickets have no certificates")
             return nil
         }
         return try TLSAuthority.signer(in: folder)

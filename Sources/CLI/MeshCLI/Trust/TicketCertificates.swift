@@ -3,6 +3,7 @@
 import MeshAPI
 import MeshCore
 import MeshCrypto
+import MeshTrust
 import MeshX509
 
 /// The names and addresses under which the servers of a site may serve.
@@ -25,6 +26,15 @@ struct SiteNames {
         let isLimited: Bool = declaresNetworks && !networks.contains("0.0.0.0/0")
         constraints = try NameSet(
             checking: ["local"] + (isLimited ? hosts.entries + networks : Array(hosts.domains)))
+    }
+
+    /// The `site.address` that a server has from its own settings, or else from its site's.
+    static func sharedAddress(
+        of node: String, at site: String, settings: (Declaration.Subject) -> [String: String]
+    ) -> NameSet {
+        let subjects: [Declaration.Subject] = [.server(site: site, node: node), .site(site)]
+        let text: String = subjects.compactMap { settings($0)["site.address"] }.first ?? ""
+        return NameSet([String(text.prefix { $0 != "/" })])?.addresses ?? NameSet()
     }
 }
 
@@ -52,17 +62,25 @@ struct TicketCertificates {
                 + Hex.encode(Array(Blake2b.hash(Array(name.utf8)).array.prefix(16)))
     }
 
-    /// - Parameter original: the certificate to renew. If it may certify any address, only
-    ///   declared networks end that: its server and its clients may be too old for the limit.
-    func profile(for site: SiteNames, renewing original: X509Certificate? = nil) throws
-        -> CertificateProfile
+    /// - Parameter original: the certificate to renew. One that encloses none gets no limit that
+    ///   the site has not declared, because its server and its clients may be too old for it.
+    func profile(for site: SiteNames, shared: NameSet, renewing original: X509Certificate? = nil)
+        throws -> CertificateProfile
     {
         let limit: NameSet = authority.profile.names
-        let hosts: NameSet = site.hosts.permitted(by: limit)
+        var hosts: NameSet = site.hosts.permitted(by: limit)
         guard allowsIssuers else { return .server(hosts) }
         var names: NameSet = site.constraints
-        if !site.declaresNetworks, original?.profile.certifiesAnyAddress != true {
-            names = names.union(hosts).union(try NameSet(checking: Self.privateNetworks))
+        if original == nil || original?.enclosed != nil {
+            hosts = hosts.union(shared.permitted(by: limit))
+            if !site.declaresNetworks {
+                names = names.union(try NameSet(checking: Self.privateNetworks))
+            }
+            if names.addresses != NameSet() { names = names.union(hosts) }
+            // As a constraint, `shop` would permit that whole top-level domain.
+            let bare: Set<String> = names.domains.subtracting(["local", "localhost"])
+                .filter { !$0.contains(".") }
+            names = names.subtracting(try NameSet(checking: Array(bare)))
         }
         let aliases = try NameSet(checking: names.addresses.entries.flatMap(AddressName.all))
         return .issuer(names.union(aliases).permitted(by: limit), hosts: hosts)

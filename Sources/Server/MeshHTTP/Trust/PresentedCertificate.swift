@@ -48,9 +48,9 @@ final class PresentedCertificate: Sendable {
 
     func covers(_ host: String) -> Bool {
         refresh()
-        return state.withLock { $0.leaf ?? $0.source }.map {
-            X509Certificate.covers(host, der: $0.der)
-        } ?? false
+        return state.withLock { [$0.leaf, $0.source] }.contains {
+            X509Certificate.covers(host, der: $0?.der ?? [])
+        }
     }
 
     /// Creates the channel handler that encrypts a new connection.
@@ -94,12 +94,13 @@ final class PresentedCertificate: Sendable {
             state.leaf = nil
         }
         state.source = source
-        names.all = (state.leaf ?? source).subjectNames.domains.subtracting(["localhost"]).sorted()
+        names.all = source.subjectNames.union((state.leaf ?? source).subjectNames).domains
+            .subtracting(["localhost"]).sorted()
     }
 
     /// BoringSSL rejects a certificate with any address below an issuer that constrains addresses.
     /// So a client that asks for a name gets one without addresses, and a client of a declared
-    /// address gets the authority's own.
+    /// address gets the authority's own. So does one of a host that the issuer may not certify.
     private func present(_ wanted: NameSet, under issuer: X509Certificate) throws -> X509Certificate
     {
         let signer = CertificateSigner(
@@ -110,15 +111,15 @@ final class PresentedCertificate: Sendable {
                 validity: min(issuer.notBefore, issuer.notAfter)...issuer.notAfter)
         }
         var byName: ServerTLS.Variant?
+        var own: NameSet = issuer.subjectNames.subtracting(wanted)
         if issuer.profile.constrainsAddresses,
             let all = NameSet(wanted.domains + wanted.addresses.entries.flatMap(AddressName.all))
         {
             let names: NameSet = all.permitted(by: issuer.profile.names)
             byName = (try issue(names).pem, names.domains)
+            own = own.union(issuer.subjectNames.addresses)
         }
-        let direct: ServerTLS.Variant? = issuer.enclosed.map {
-            ($0, Set(issuer.subjectNames.addresses.entries))
-        }
+        let direct: ServerTLS.Variant? = issuer.enclosed.map { ($0, Set(own.entries)) }
         let (leaf, pem) = try issue(wanted)
         try tls.present(leaf: pem, issuer: issuer.der, byName: byName, direct: direct)
         return leaf

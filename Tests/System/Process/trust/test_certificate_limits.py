@@ -58,16 +58,21 @@ def meshctl(chain, host):
 
 
 def test_a_stolen_box_vouches_for_no_public_address(chain):
-    chain.apply(hosts=["york.acme.com", "198.51.100.7"])
-    own = ["IP:10.9.9.9", "IP:192.168.1.9", "IP:fd00::9", "IP:198.51.100.7", "DNS:york.acme.com"]
+    chain.apply(hosts=["york.acme.com", "198.51.100.7"], settings={"site.address": "198.51.100.50"})
+    own = ["IP:10.9.9.9", "IP:192.168.1.9", "IP:100.64.0.9", "IP:fd00::9", "DNS:york.acme.com"]
+    own += ["IP:198.51.100.7", "IP:198.51.100.50"]
     # The last stands for 203.0.113.9.
     others = [*PUBLIC, "IP:198.51.100.8", "DNS:leeds.acme.com", "DNS:9.0.1.7.0.0.b.c.ip4.internal"]
     assert forgeable_by_box(chain, chain.box(), own + others) == own
 
 
-def test_a_site_can_keep_every_address(chain):
-    chain.apply(networks=["0.0.0.0/0"])
-    assert forgeable_by_box(chain, chain.box(), PUBLIC) == PUBLIC[:2]
+@pytest.mark.parametrize(("networks", "kept"), [([], []), (["0.0.0.0/0"], PUBLIC[:2])])
+def test_a_host_of_one_label_is_served_and_opens_no_top_level_domain(chain, networks, kept):
+    chain.apply(hosts=["shop", "till.shop"], networks=networks)
+    box = chain.box()
+    box.start()
+    assert [chain.status(host, "/healthz") for host in ("shop", "till.shop")] == [200, 200]
+    assert forgeable_by_box(chain, box, [*PUBLIC, "DNS:bank.shop"]) == kept
 
 
 @pytest.mark.parametrize("networks", [[], ["10.2.0.0/15"]])

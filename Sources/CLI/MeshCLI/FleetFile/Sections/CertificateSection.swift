@@ -2,11 +2,12 @@
 
 import FoundationEssentials
 import MeshClient
+import MeshReplication
 import MeshTrust
 import MeshX509
 
-/// Signs the TLS certificate from a server's ticket again when it is due, or when the `hosts` or
-/// `networks` of its site have changed. The new one travels as a renewal.
+/// Signs the TLS certificate from a server's ticket again when it is due, or when the `hosts`,
+/// `networks` or `site.address` of its site have changed. The new one travels as a renewal.
 struct CertificateSection: FleetSection {
     private struct Update {
         let site: String
@@ -22,7 +23,7 @@ struct CertificateSection: FleetSection {
                 "the certificates of \(site) lose the host \($0)"
             }
             let networks: NameSet = latest.profile.names.addresses.subtracting(latest.subjectNames)
-            if latest.profile.certifiesAnyAddress, profile.constrainsAddresses {
+            if !latest.profile.constrainsAddresses, profile.constrainsAddresses {
                 risks.append(
                     "at \(site), clients on BoringSSL (Dart, and Holdfast's own before 0.6.0) can then use only names and the addresses in 'hosts', and need servers of 0.6.0"
                 )
@@ -141,7 +142,9 @@ struct CertificateSection: FleetSection {
                 !TLSAuthority.hasReplaced(issuerOf: original, policy.authority)
             else { return nil }
             if let warning = rules.shortfall(for: names) { warnings.insert(warning) }
-            let profile: CertificateProfile = try rules.profile(for: names, renewing: original)
+            let shared = sharedAddresses(of: server.node, at: site.site, declared)
+            let profile: CertificateProfile = try rules.profile(
+                for: names, shared: shared.wanted, renewing: original)
             let latest: X509Certificate = policy.latest(of: original, at: site)
             // Mbed TLS gains nothing from a new intermediate until the authority is reissued.
             let isOutdated: Bool =
@@ -164,8 +167,23 @@ struct CertificateSection: FleetSection {
             return Update(
                 site: site.site, node: server.node, original: original, latest: latest,
                 profile: profile,
-                lostHosts: latest.subjectNames.wellFormed.subtracting(names.hosts).entries)
+                lostHosts: latest.subjectNames.wellFormed
+                    .subtracting(names.hosts.union(shared.current).union(shared.wanted)).entries)
         }
+    }
+
+    private func sharedAddresses(of node: String, at site: String, _ declared: FleetFile.Site)
+        -> (current: NameSet, wanted: NameSet)
+    {
+        func current(_ subject: Declaration.Subject) -> [String: String] {
+            mesh.state.declared(RemoteSettings.topic, for: subject)
+        }
+        let wanted: NameSet = SiteNames.sharedAddress(of: node, at: site) { subject in
+            let level: FleetFile.Level? =
+                subject == .site(site) ? declared.level : declared.servers[node]
+            return (mesh.prunes ? [:] : current(subject)).merging(level?.settings ?? [:]) { $1 }
+        }
+        return (SiteNames.sharedAddress(of: node, at: site, settings: current), wanted)
     }
 
     private func submit(_ updates: [Update]) async throws {
