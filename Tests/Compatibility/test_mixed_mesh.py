@@ -6,6 +6,8 @@ from harness import ExitCode, Mesh, Sandbox, eventually, find_bytes, old_program
 
 from .archives import assert_responds, values
 from .compat.fixture import photo, populate, responses, upload, write
+from .compat.fleet import apply
+from .compat.released import bearer
 
 pytestmark = pytest.mark.release
 
@@ -79,3 +81,15 @@ def test_an_erasure_leaves_no_copy_at_either(pair):
     for server in pair.values():
         assert values(server, "members") == {"bob": 1}, server.name
         assert find_bytes(server.data, ["alice"]) == {}, server.name
+
+
+@pytest.mark.parametrize("pair", ["shop"], indirect=True, ids="old-{}".format)
+def test_a_token_that_leaves_the_fleet_file_fails_at_an_old_shop_until_the_revert(pair):
+    centre, shop = pair["centre"], pair["shop"]
+    without = {"sites": {"hq": {"central": True, "servers": ["centre"]}, "york": {"servers": ["shop"]}}}
+    full = without | {"tokens": {"till": {"sites": ["york"], "allow": ["holds:r"]}}}
+    apply(centre, full)
+    till = bearer((centre.sandbox.path / "tokens/york/till.token").read_text().strip())
+    for fleet, status in ((full, 200), (without, 401), (full, 200)):
+        apply(centre, fleet, "--yes")
+        eventually(lambda s=status: shop.http("GET", "/v1/records/holds", None, till).status == s, f"status {status}")

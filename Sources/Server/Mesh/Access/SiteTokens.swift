@@ -242,8 +242,10 @@ struct SiteTokens {
         let now: UInt64 = store.nowMs
         let found: [AppToken] = records.current(named: name, at: now)
         var entries: [(key: String, body: [UInt8])] = []
+        // They share one revision, so that those which are suspended together return together.
+        let last: UInt64 =
+            found.compactMap { records.amendments[$0.hash]?.max()?.revision }.max() ?? 0
         for token in found {
-            let last: UInt64 = records.amendments[token.hash]?.max()?.revision ?? 0
             guard last < .max, records.amendmentCount + changes.count < TokenRecords.countMax else {
                 throw StoreError.limit("'\(name)' cannot be changed again; create a new token")
             }

@@ -53,20 +53,25 @@ struct TokenRecords: Sendable {
 
     /// When a token got its present expiry, in milliseconds since 1970.
     func issued(_ token: AppToken) -> UInt64? {
-        written[amendments[token.hash]?.filter(\.changesExpiry).max()?.key ?? token.key]
+        written[expiryAmendment(of: token)?.key ?? token.key]
     }
 
-    /// The tokens that a name stands for: the valid ones, or else the last one to expire or be
-    /// suspended. A token whose name was reused thus stays invalid.
+    private func expiryAmendment(of token: AppToken) -> TokenAmendment? {
+        amendments[token.hash]?.filter(\.changesExpiry).max()
+    }
+
+    /// The tokens that a name stands for: the valid ones, or else those that expired or were
+    /// suspended last. A token whose name was reused thus stays invalid.
     func current(named name: String, at now: UInt64) -> [AppToken] {
         let named: [AppToken] = tokens.map(\.token).filter {
             $0.name == name && SessionMark(of: $0) == nil
         }
         let valid: [AppToken] = named.filter { $0.isValid(at: now) }
         func end(of token: AppToken) -> UInt64 {
-            token.isSuspended ? issued(token) ?? 0 : token.expires
+            token.isSuspended ? expiryAmendment(of: token)?.revision ?? 0 : token.expires
         }
-        return valid.isEmpty ? Array(named.sorted { end(of: $0) < end(of: $1) }.suffix(1)) : valid
+        let last: UInt64? = named.map(end).max()
+        return valid.isEmpty ? named.filter { end(of: $0) == last } : valid
     }
 
     /// The valid sessions that some tokens have paired.
