@@ -146,7 +146,10 @@ class Mesh:
             central = site == "hq"
         path = self.sandbox.path / f"{name}.ticket"
         place = [f"--site={site}", f"--node={name}", *(["--central"] if central else [])]
-        self.sandbox.run("meshctl", "ticket", "create", f"--keys={self.keys}", f"--out={path}", *place)
+        command = ["meshctl", "ticket", "create", f"--keys={self.keys}", f"--out={path}", *place]
+        # A second ticket for a name needs --yes, which the previous release does not take.
+        if self.sandbox.run(*command, check=False).returncode:
+            self.sandbox.run(*command, "--yes")
         return path
 
     def join(self, name: str, site: str = "hq", sealed: bool = False, central: bool | None = None) -> Server:

@@ -124,7 +124,7 @@ class Bed:
 
     def ticket(self, name, site, *more):
         path = self.scratch / f"{site}-{name}.ticket"
-        self.run("ticket", "create", "--keys", self.keys, "--site", site, "--node", name, "--out", path, *more)
+        self.run("ticket", "create", "--keys", self.keys, "--site", site, "--node", name, "--out", path, "--yes", *more)
         return path
 
     def add(self, name, site, seed=None, options=(), under=(), port=None):

@@ -75,7 +75,7 @@ def read_a_dump_of_memory(bed):
 def guess_the_keys_of_a_laptop(bed):
     """The folder of keys is copied from an operator's laptop, and a file of it is changed to cost the operator memory."""
     keys, right = bed.scratch / "sealed", "correct horse battery"
-    asked = ("ticket", "create", "--keys", keys, "--site", "s1", "--node", "till", "--out")
+    asked = ("ticket", "create", "--keys", keys, "--site", "s1", "--node", "till", "--yes", "--out")
     for typed, says in ((["short", "short"], "at least 8"), ([right, "another one"], "do not match")):
         code, seen = typing(typed, "mesh", "create", keys, "--name", "acme")
         expect(code == 1 and says in seen and not keys.exists(), f"{code} {seen!r}")

@@ -10,19 +10,20 @@ import MeshTrust
 extension KeyDirectory {
     /// Issues a ticket and writes it to a file. A later ticket for the same name supersedes it.
     ///
-    /// - Parameter warns: whether to warn if the name already has a ticket.
+    /// - Parameter asks: whether to require consent if the name already has a ticket.
     func makeTicket(
-        _ order: TicketOrder, to out: String, warns: Bool = false, fleet: FleetState = FleetState()
+        _ order: TicketOrder, to out: String, asks: Bool = false, fleet: FleetState = FleetState()
     ) throws {
         let earlier = try issuedTickets().last { $0.site == order.site && $0.node == order.node }
+        if let earlier, asks {
+            try Consent.require([
+                "a ticket for \(earlier.server) was already issued (\(Console.date(earlier.created))); the host that joins with the new one replaces any server of that name"
+            ])
+        }
         let flag: String = try channels().contains(UpgradeGate.channel) ? "--upgrades " : ""
         _ = try makeTickets([order], to: [SecretFile(out)], fleet: fleet)
         Console.report(
             "wrote the ticket for \(order.node) at \(order.site) to \(out) (on that host, run: meshctl join \(flag)\(out))"
-        )
-        guard let earlier, warns else { return }
-        Console.warn(
-            "a ticket for \(order.site)/\(order.node) was already issued (\(Console.date(earlier.created))); the host that joins with the new one replaces any server of that name"
         )
     }
 

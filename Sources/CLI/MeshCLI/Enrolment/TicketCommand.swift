@@ -54,7 +54,7 @@ struct TicketCommand: AsyncParsableCommand {
         }
 
         func run() throws {
-            try keys.folder().makeTicket(order, to: out, warns: true)
+            try keys.folder().makeTicket(order, to: out, asks: true)
             guard seed.isEmpty, !central else { return }
             Console.report(
                 "the ticket has no --seed, so the server can find the centre only on its LAN, through a neighbour or with mesh.seeds"

@@ -172,7 +172,7 @@ struct PartitionCommand: AsyncParsableCommand {
                 }
                 order = try planner.order(server, range: slots, near: partition)
             }
-            try keys.folder(for: connection).makeTicket(order, to: out, warns: true)
+            try keys.folder(for: connection).makeTicket(order, to: out, asks: true)
         }
     }
 }

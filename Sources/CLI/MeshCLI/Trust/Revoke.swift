@@ -89,7 +89,7 @@ struct Revoke: KeyedCommand {
         let time = since.flatMap(Self.milliseconds)
         Console.show(target)
         do { try warnOfOtherTickets(than: IssuedTicket(target.ticket), in: folder) } catch {
-            warn("! cannot check for other tickets: \(Failure.message(of: error))")
+            warn("cannot check for other tickets: \(Failure.message(of: error))")
         }
         var cutoffs: [Revocation.Cutoff]
         var isSelf: Bool
@@ -139,14 +139,14 @@ struct Revoke: KeyedCommand {
         Console.line("server:    \(ticket.server)")
         Console.line("ticket:    \(ticket.name), issued \(Console.date(ticket.created))")
         warn(
-            "! the centre has not seen this server, so its ticket will be cancelled: its unsent writes are lost, and those that other servers hold are kept"
+            "the centre has not seen this server, so its ticket will be cancelled: its unsent writes are lost, and those that other servers hold are kept"
         )
         if dryRun { return }
         try consent.require([Self.risk(to: ticket.server)], naming: ticket.node)
         try await folder.cancel([ticket], reason: reason, at: client)
         Console.report("the ticket of \(ticket.node) is cancelled")
         warn(
-            "! if the server was stolen, repeat this command when \(ticket.site) has reconnected, and replace that site's TLS certificate"
+            "if the server was stolen, repeat this command when \(ticket.site) has reconnected, and replace that site's TLS certificate"
         )
         guard since == nil else {
             throw Failure(
@@ -159,21 +159,21 @@ struct Revoke: KeyedCommand {
         let tickets: [IssuedTicket] = try folder.issuedTickets().filter { $0.server == own.server }
         if tickets.contains(where: { $0.created < own.created }) {
             warn(
-                "! a host that this one has replaced becomes \(own.server) again, unless it is revoked; if 'meshctl peers' then shows it as away, replace or revoke \(own.server) once more"
+                "a host that this one has replaced becomes \(own.server) again, unless it is revoked; if 'meshctl peers' then shows it as away, replace or revoke \(own.server) once more"
             )
         }
         // A restored centre may know only the predecessor of the server that is meant.
         for later in tickets where later.created > own.created {
             warn(
-                "! this does not affect the later ticket for \(own.server) of \(Console.date(later.created)); for that host, run: meshctl revoke \(later.name)"
+                "this does not affect the later ticket for \(own.server) of \(Console.date(later.created)); for that host, run: meshctl revoke \(later.name)"
             )
         }
     }
 
     /// The prompt is on standard error, so warnings go there too when the output is redirected.
     private func warn(_ text: String) {
-        Console.paragraph(text)
-        if !Console.isTerminal, !Console.areStreamsMerged { Console.report(text) }
+        Console.paragraph("! \(text)")
+        if !Console.isTerminal, !Console.areStreamsMerged { Console.warn(text) }
     }
 
     private func show(_ plan: RevocationPlanView, of target: Certificate) {
@@ -188,39 +188,39 @@ struct Revoke: KeyedCommand {
         if rows.isEmpty { Console.line("  nothing") }
         Console.table(["  SCOPE", "LOGS", "RECORDS"], rows, noHeaders: rows.isEmpty)
         let (name, site) = (target.ticket.node, target.ticket.site)
-        if plan.isSelf { warn("! \(name) is the connected server") }
-        if plan.neighbours.isEmpty { warn("! \(name) is the last server of \(site)") }
+        if plan.isSelf { warn("\(name) is the connected server") }
+        if plan.neighbours.isEmpty { warn("\(name) is the last server of \(site)") }
         if !plan.isSelf {
             warn(
-                "! writes of \(name) that have not reached this server are discarded everywhere, even if they were acknowledged; if \(site) is offline, revoke at one of its other servers"
+                "writes of \(name) that have not reached this server are discarded everywhere, even if they were acknowledged; if \(site) is offline, revoke at one of its other servers"
             )
             warn(
-                "! that destroys records and files, and undoes changes to counters; if \(name) is dead and not stolen, do not revoke it, but run: meshctl replace \(site)/\(name) --out new.ticket"
+                "that destroys records and files, and undoes changes to counters; if \(name) is dead and not stolen, do not revoke it, but run: meshctl replace \(site)/\(name) --out new.ticket"
             )
         }
         for neighbour in plan.absent {
             warn(
-                "! \(neighbour) of \(site) is unreachable: writes of \(name) that only it has received will be discarded"
+                "\(neighbour) of \(site) is unreachable: writes of \(name) that only it has received will be discarded"
             )
         }
         if !plan.unheld.isEmpty {
             warn(
-                "! the connected server does not replicate \(plan.unheld.joined(separator: ", ")): everything that \(name) wrote there will be discarded; use a central server or a server of \(site) instead (--url)"
+                "the connected server does not replicate \(plan.unheld.joined(separator: ", ")): everything that \(name) wrote there will be discarded; use a central server or a server of \(site) instead (--url)"
             )
         }
         let truncated = plan.logs.filter { $0.through < $0.known }
-        if !truncated.isEmpty { warn("! acknowledged records will be discarded") }
+        if !truncated.isEmpty { warn("acknowledged records will be discarded") }
         let truncatedScopes = truncated.compactMap { Scope($0.scope) }
         if truncatedScopes.contains(where: {
             [AppToken.namespace, NamespacePolicy.meshNamespace].contains($0.namespace)
         }) {
             warn(
-                "! token revocations and namespace policies stay in force if another server has received them; tokens that \(name) created after the cutoff are discarded, but earlier ones stay valid (run: meshctl token list)"
+                "token revocations and namespace policies stay in force if another server has received them; tokens that \(name) created after the cutoff are discarded, but earlier ones stay valid (run: meshctl token list)"
             )
         }
         if truncatedScopes.contains(where: { $0.namespace == PurgeList.namespace }) {
             warn(
-                "! purge lists will be discarded, and values that only they hide come back. Deletions and expiries stay in force if other servers have verified them (see Retention.md), and another central server has the lists now"
+                "purge lists will be discarded, and values that only they hide come back. Deletions and expiries stay in force if other servers have verified them (see Retention.md), and another central server has the lists now"
             )
         }
     }

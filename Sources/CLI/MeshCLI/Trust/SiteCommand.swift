@@ -102,7 +102,7 @@ struct SiteCommand: AsyncParsableCommand {
                     warnings: &warnings)
             let file: String = "\(out)/\(site)-\(node).pem"
             try DataDirectory.write(pem, to: file, mode: 0o600)
-            for warning in warnings.sorted() { Console.report("! \(warning)") }
+            for warning in warnings.sorted() { Console.warn(warning) }
             Console.report("install \(file) as ticket-tls.pem in the server's data directory")
         }
 

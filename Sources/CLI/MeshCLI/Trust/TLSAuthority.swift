@@ -48,8 +48,8 @@ struct TLSAuthority {
             guard files.isEmpty else {
                 throw Failure("this build has no TLS, so the TLS authority stays valid \(remedy)")
             }
-            return Console.report(
-                "! this build has no TLS; any TLS authority stays valid \(remedy)")
+            return Console.warn(
+                "this build has no TLS; any TLS authority stays valid \(remedy)")
         }
         var hosts: [String] = []
         if folder.hasFile("tls.crt"), try constraints(in: folder) == nil {
@@ -66,8 +66,8 @@ struct TLSAuthority {
             try FileManager.default.removeItem(atPath: "\(folder.path)/tls.key")
         }
         _ = try TLSAuthority(folder, plan: plan)
-        Console.report(
-            "! created a new TLS authority. If devices trust an earlier one, they accept it until you give them \(folder.path)/tls.crt, give each server a new certificate, and remove the old authority from them; 'meshctl site renew-certificates --dry-run' lists the servers that are left"
+        Console.warn(
+            "created a new TLS authority. If devices trust an earlier one, they accept it until you give them \(folder.path)/tls.crt, give each server a new certificate, and remove the old authority from them; 'meshctl site renew-certificates --dry-run' lists the servers that are left"
         )
     }
 
@@ -120,8 +120,8 @@ struct TLSAuthority {
     /// Shortens a validity period to what every client accepts, with a warning.
     static func capped(days: Int) -> Int {
         guard days > X509Certificate.daysMax else { return days }
-        Console.report(
-            "! using \(X509Certificate.daysMax) days instead of \(days), because iPhones, iPads and Macs reject longer certificates"
+        Console.warn(
+            "using \(X509Certificate.daysMax) days instead of \(days), because iPhones, iPads and Macs reject longer certificates"
         )
         return X509Certificate.daysMax
     }
@@ -156,7 +156,7 @@ struct TLSAuthority {
         else { return }
         let path = "\(folder.path)/tls.key"
         guard Passphrase.isObtainable else {
-            Console.report("! \(path) is not encrypted; run this on a terminal to encrypt it")
+            Console.warn("\(path) is not encrypted; run this on a terminal to encrypt it")
             return
         }
         _ = try folder.readSecret(other)

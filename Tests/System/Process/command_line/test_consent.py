@@ -32,6 +32,7 @@ def test_a_script_is_refused_until_it_gives_yes(sandbox, centre):
         "index remove menu",
         "import menu rows.csv --key=sku",
         "content publish web empty",
+        "ticket create --site=hq --node=centre --central --out=again",
     ]
     before = centre.ctl("fleet", "export").stdout
     for command in commands:
@@ -69,6 +70,13 @@ class TestATokenThatLeavesTheFile:
         refusal(centre.attempt("token", "extend", "till"), ExitCode.NOT_FOUND)
         fleet(centre, "apply", file(tokens=TILL))
         assert self.status(centre, till) == 200
+
+    def test_both_secrets_of_an_unfinished_rotation_return(self, centre, till):
+        second = {"name": "till", "allow": TILL["till"]["allow"]}
+        new = bearer(centre.admin("POST", "/v1/tokens", second).json()["secret"])
+        for text, status in ((file(), 401), (file(tokens=TILL), 200)):
+            fleet(centre, "apply", text, "--yes")
+            assert self.status(centre, till) == self.status(centre, new) == status
 
     def test_its_revocation_is_permanent(self, centre, till):
         fleet(centre, "apply", file(), "--yes")

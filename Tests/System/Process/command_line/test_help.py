@@ -73,7 +73,8 @@ class Help(unittest.TestCase):
 
         # The example's seed does not exist, so a second ticket enrols the server that runs.
         shop = Server(self.sandbox, "server1")
-        centre.ctl("ticket", "create", "--site=shop1", "--node=server1", f"--seed={centre.address}", "--out=ticket")
+        place = "--site=shop1", "--node=server1", f"--seed={centre.address}"
+        centre.ctl("ticket", "create", *place, "--out=ticket", "--yes")
         shop.start("--join-ticket=ticket")
         eventually(lambda: "server1" in centre.ctl("peers", "-o", "name", check=False).stdout, "the link")
         self.assertIn("will be kept", self.run_examples(centre, "revoke"))

@@ -104,7 +104,8 @@ def test_import_follows_its_format_flags_and_names_bad_rows(server):
     assert "b.csv:2: not valid utf8" in refusal(load(server, "b.csv", latin, "--encoding=utf8"))
     assert load(server, "b.csv", latin, "--encoding=latin1").returncode == ExitCode.SUCCESS
     assert server.get("menu/3").json() == {"id": "3", "what": "café"}
-    assert "rows that repeat an earlier key: 1 " in load(server, "c.csv", b"id,n\n4,1\n5,2\n4,3\n", "--batch=1").stderr
+    repeated = load(server, "c.csv", b"id,n\n4,1\n5,2\n4,3\n", "--batch=1", "--yes")
+    assert "rows that repeat an earlier key: 1 " in repeated.stderr
     assert server.get("menu/4").json() == {"id": "4", "n": "3"}
     for content, message in [
         (b"name,n\nx,1\n", "d.csv:1: no column 'id' for --key; the columns are name, n"),

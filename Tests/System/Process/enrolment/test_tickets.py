@@ -57,8 +57,8 @@ def test_a_ticket_is_newer_than_one_from_a_fast_clock(sandbox, mesh):
     assert ctl(sandbox, CREATE).returncode == ExitCode.SUCCESS
     last = mesh.keys / "last-ticket"
     last.write_text("4102444800000\n")
-    later = ctl(sandbox, CREATE)
+    later = ctl(sandbox, f"{CREATE} --yes")
     assert later.returncode == ExitCode.SUCCESS and "has a timestamp in the future" in later.stderr
     assert last.read_text() == "4102444800001\n"
     last.write_text("tomorrow")
-    assert "last-ticket" in refusal(ctl(sandbox, CREATE))
+    assert "last-ticket" in refusal(ctl(sandbox, f"{CREATE} --yes"))

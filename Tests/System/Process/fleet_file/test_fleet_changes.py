@@ -24,7 +24,7 @@ class Fleet(unittest.TestCase):
 
     def enrol(self, name, site, *flags, join=()):
         place = [f"--site={site}", f"--node={name}", f"--seed={self.centre.address}"]
-        self.centre.ctl("ticket", "create", *place, f"--out={name}.ticket", *flags)
+        self.centre.ctl("ticket", "create", *place, f"--out={name}.ticket", "--yes", *flags)
         server = Server(self.sandbox, name)
         server.ctl("join", f"{name}.ticket", f"--data={server.data}", *join)
         return server

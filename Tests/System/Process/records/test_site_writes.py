@@ -69,7 +69,7 @@ def test_a_namespace_sets_the_default_level(centre):
     assert outcome(centre.put("menu/a?wait=50ms"), "ack") == (202, "site:2")
     assert centre.put("menu/a?ack=local").status == 200
     assert b'"ack":"site:2"' in centre.get("/v1/namespaces").body
-    centre.ctl(*change, "--ack=local")
+    centre.ctl(*change, "--ack=local", "--yes")
     assert centre.put("menu/a?wait=50ms").json()["ack"] == "local"
 
 

@@ -91,7 +91,7 @@ class OneFleet(unittest.TestCase):
     @classmethod
     def join(cls, site, node, seed, *options):
         server = Server(cls.sandbox, f"{site}-{node}")
-        place = [f"--site={site}", f"--node={node}", f"--seed={seed.address}", *options]
+        place = [f"--site={site}", f"--node={node}", f"--seed={seed.address}", "--yes", *options]
         cls.sandbox.run("meshctl", "ticket", "create", "--keys=keys", f"--out={server.name}.ticket", *place)
         server.joined = server.ctl("join", f"{server.name}.ticket", f"--data={server.data}")
         server.start()
