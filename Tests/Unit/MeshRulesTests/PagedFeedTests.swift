@@ -416,7 +416,7 @@ private struct Consumer {
         #expect(moving.missed == [visits])
     }
 
-    @Test func `start again if records have expired since a neighbour's checkpoint`() async throws {
+    @Test func `get what has expired since a neighbour's checkpoint`() async throws {
         let store: Store = try await open(.sqlite)
         try purge(store, afterDays: 90)
         try await store.put(visits, "c", "1")
@@ -426,12 +426,24 @@ private struct Consumer {
         let made: Bookmark? = try neighbour.reader.bookmarks.make(
             at: neighbour.reader.lastPosition, of: "visits", since: 0, isFollowed)
         let bookmark: Bookmark = try #require(made)
-        func resume() throws -> ConsumerStart? {
-            try store.reader.bookmarks.resume(bookmark, of: neighbour.reader.epoch, isFollowed)
+        for days in [19, 1] as [Int64] { try purge(store, afterDays: days) }
+        try await store.put(visits, "d", "1")
+        let resumed: ConsumerStart? = try store.reader.bookmarks.resume(
+            bookmark, of: neighbour.reader.epoch, isFollowed)
+        let start: ConsumerStart = try #require(resumed)
+        let filter = FeedSubscription.Filter(scopes: { [visits] in $0 == visits })
+        var feed = PagedFeed(store.reader, from: start, filter: filter)
+        var changes: [StoredChange] = []
+        var isCaughtUp = false
+        while !isCaughtUp {
+            let page = try feed.nextPage(at: .zero)
+            changes += page.changes
+            isCaughtUp = page.isCaughtUp
         }
-        #expect(try resume() != nil)
-        try purge(store, afterDays: 19)
-        #expect(try resume() == nil)
+        let keys: [String] = changes.map { $0.key.description }
+        let removals: [Removal?] = changes.map { $0.removal }
+        #expect(keys == ["a", "b", "d"])
+        #expect(removals == [.expired, .expired, nil])
     }
 
     @Test(arguments: StoreKind.allCases)

@@ -48,7 +48,7 @@ package struct ConsumerStart: Sendable {
     /// which takes at most this long. A failover therefore resends the values that are this recent.
     fileprivate static let resendWindow: Duration = .seconds(20)
 
-    let position: FeedPosition
+    fileprivate(set) var position: FeedPosition
     /// The previous server's checkpoint, and where this server's feed ended at the failover.
     fileprivate var failover: (checkpoint: Checkpoint, end: FeedPosition)?
 
@@ -208,13 +208,16 @@ package struct FeedBookmarks: Sendable {
         }
         if validity == .valid { return ConsumerStart(at: bookmark.position) }
         if validity != .invalidated, let checkpoint,
-            let start = try resume(
+            var start = try resume(
                 checkpoint, from: wasIssuedHere ? bookmark.position : nil, isFollowed)
         {
             if wasIssuedHere { return start }
             let left: FeedPosition = bookmark.position.earlier(by: ConsumerStart.resendWindow)
-            // No log records an expiry, so the checkpoint cannot show which ones the consumer has.
-            if try !store.read({ try $0.hasPurgeLists(after: left, isFollowed) }) { return start }
+            // No log records an expiry, so the feed goes back to where the consumer left.
+            if try store.read({ try $0.hasPurgeLists(after: left, isFollowed) }) {
+                start.position = min(start.position, left)
+            }
+            return start
         }
         // The consumer reloads, and a cached page must not give it the same expired bookmark.
         if epoch == store.epoch { store.caches.lists.removeAll() }
