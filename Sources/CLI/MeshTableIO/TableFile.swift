@@ -15,6 +15,8 @@ package final class TableFile {
     package private(set) var isJSON = false
     /// Nil for a workbook.
     package private(set) var encoding: String?
+    /// What the named encoding may garble. It is known once the text has been read to its end.
+    package private(set) var risks: [String] = []
 
     private let options: TableOptions
     private let fileExtension: String
@@ -51,7 +53,15 @@ package final class TableFile {
         guard case .text(let input) = content else { throw TableError("the file is not text") }
         let decoder = try TextDecoder(input(), encoding: options.encoding)
         encoding = decoder.encoding
-        return decoder.read
+        return { [self] in
+            let text: [UInt8] = try decoder.read()
+            if decoder.isAmbiguous {
+                risks = [
+                    "the file is also valid UTF-8, and if it is that, \(decoder.encoding) garbles its letters; then omit --encoding"
+                ]
+            }
+            return text
+        }
     }
 
     /// Finds the table whose header names the `required` columns.

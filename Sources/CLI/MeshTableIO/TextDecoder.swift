@@ -7,7 +7,7 @@ import MeshTable
 ///
 /// The encoding is that of the byte-order mark, else the one that the caller names, else UTF-8.
 /// The text before an invalid byte is returned before the error is thrown, so that a reader can
-/// tell the line. A code page accepts any bytes, so UTF-8 under such a name is refused at its end.
+/// tell the line.
 package final class TextDecoder {
     /// As in browsers, these names mean what Windows writes under them.
     private static let aliases: [String: String] = [
@@ -18,7 +18,7 @@ package final class TextDecoder {
     private let source: ByteStream
     private let converter: OpaquePointer
     /// What to do about an invalid byte.
-    private var remedy: String
+    private let remedy: String
     /// The line breaks before the byte-order mark, until they are read.
     private var lineBreaks: [UInt8]?
     private var input: Bytes
@@ -64,6 +64,12 @@ package final class TextDecoder {
 
     deinit { mesh_decoder_close(converter) }
 
+    /// Whether the whole input has been read, and would be another valid text in UTF-8.
+    var isAmbiguous: Bool {
+        guard isAtEnd, let sample, !sample.isEmpty else { return false }
+        return String(validating: sample, as: UTF8.self) != nil
+    }
+
     /// Returns nil if ICU does not know the name. Case and punctuation do not matter.
     package static func canonicalName(of encoding: String) -> String? {
         mesh_encoding_name(encoding).map { String(cString: $0) }
@@ -78,12 +84,6 @@ package final class TextDecoder {
                 extendSample()
             }
             let text: [UInt8] = convert()
-            if isAtEnd, let sample, !sample.isEmpty,
-                String(validating: sample, as: UTF8.self) != nil
-            {
-                isValid = false
-                remedy = "the file reads as UTF-8, so omit --encoding or save it as \"CSV UTF-8\""
-            }
             if !text.isEmpty || (isAtEnd && isValid) { return text }
         }
         throw TableError("not valid \(encoding); \(remedy)")

@@ -121,19 +121,20 @@ private func read(_ bytes: [UInt8], chunkSize: Int, layout: TableOptions = Table
     }
 
     @Test(arguments: [1, 3, 65_536], ["windows-1250", "latin1"])
-    func `refuses UTF-8 under the name of a code page`(chunkSize: Int, encoding: String) throws {
-        func decode(_ input: [UInt8]) throws -> [UInt8] {
+    func `notices UTF-8 under the name of a code page`(chunkSize: Int, encoding: String) throws {
+        func isAmbiguous(_ input: [UInt8]) throws -> Bool {
             let decoder = try TextDecoder(stream(input, chunkSize: chunkSize), encoding: encoding)
-            return try readStart(of: decoder.read, count: .max)
+            _ = try readStart(of: decoder.read, count: .max)
+            return decoder.isAmbiguous
         }
         let plain = Array(String(repeating: "tea\n", count: 300).utf8)
         for count in [1, 3000] {
             let accented = Array(String(repeating: "café\n", count: count).utf8)
-            #expect(throws: TableError.self) { try decode(plain + accented) }
+            #expect(try isAmbiguous(plain + accented))
         }
-        #expect(try decode(plain) == plain)
+        #expect(try !isAmbiguous(plain))
         // Two letters of a code page can be one of UTF-8 by chance.
-        #expect(try decode([0xc4, 0xa7, 0x20, 0xe9]) == Array("Ä§ é".utf8))
+        #expect(try !isAmbiguous([0xc4, 0xa7, 0x20, 0xe9]))
     }
 
     /// The text before an invalid byte, and the byte's line.

@@ -39,7 +39,7 @@ struct TicketBatch: ParsableCommand {
     var reissue: Bool = false
 
     func run() throws {
-        let orders = try TicketTable.orders(in: file, options: table.options())
+        let orders = try TicketTable.orders(in: file, options: table.options(), isDryRun: dryRun)
         if dryRun {
             TicketTable.show(orders)
             // A dry run needs no key directory.

@@ -16,13 +16,16 @@ struct TicketTable {
     private var lines: [String: Int] = [:]
 
     /// Reads and checks all rows before any ticket is created.
-    static func orders(in path: String, options: TableOptions) throws -> [TicketOrder] {
+    static func orders(in path: String, options: TableOptions, isDryRun: Bool) throws
+        -> [TicketOrder]
+    {
         var table = TicketTable(warnings: Warnings())
         let name = InputName(path: path)
         defer { name.report(table.warnings) }
         do {
             let input = try TableFile(path, options: options)
             try input.isJSON ? table.readObjects(input) : table.readRows(input)
+            try Consent.require(input.risks.map { name($0) }, isDryRun: isDryRun)
         } catch { throw name.locating(error) }
         guard !table.orders.isEmpty else { throw Failure(name("the table lists no server")) }
         return table.orders

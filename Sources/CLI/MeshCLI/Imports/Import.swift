@@ -97,6 +97,7 @@ struct Import: AsyncParsableCommand {
             let scan: FileScan = try scan(source, limits: limits, policy: policy)
             report(skippedCount: source.records.skippedCount)
             let repeats: KeyCount.Repeats = try checkRepeats(in: scan, merge: policy?.merge)
+            try Consent.require(input.risks.map { name($0) } + risks(of: repeats), isDryRun: dryRun)
             if obstacle == nil {
                 try await send(source, scan, repeats: repeats, client: client, merge: policy?.merge)
             }
@@ -169,7 +170,7 @@ struct Import: AsyncParsableCommand {
         return scan
     }
 
-    /// Refuses a repeated key that a log would refuse, and asks before a row replaces another.
+    /// Refuses a repeated key that a log would refuse.
     private func checkRepeats(in scan: FileScan, merge: String?) throws -> KeyCount.Repeats {
         let repeats: KeyCount.Repeats
         do { repeats = try scan.keys.repeats() } catch {
@@ -181,14 +182,17 @@ struct Import: AsyncParsableCommand {
                 "line \(change.earlierLine) has the same key with another value, and a log takes only one",
                 line: change.line)
         }
-        guard let loss = repeats.changed.first else { return repeats }
+        return repeats
+    }
+
+    private func risks(of repeats: KeyCount.Repeats) -> [String] {
+        guard let loss = repeats.changed.first else { return [] }
         let more: Int = repeats.changed.count - 1
         let risk: String =
             "this row replaces line \(loss.earlierLine), which has the same key and other values"
             + (more > 0 ? " (and \(more) more like it)" : "")
             + "; add a column to --key, or leave out such rows with --skip-empty"
-        try Consent.require([name(risk, line: loss.line)], isDryRun: dryRun)
-        return repeats
+        return [name(risk, line: loss.line)]
     }
 
     private func writer(for source: ImportSource, client: NodeClient, merge: String?) throws

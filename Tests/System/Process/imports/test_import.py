@@ -146,9 +146,14 @@ class ImportFormats(ImportCase):
                 for encoding in encodings:
                     self.assertEqual(self.column(content, "name", "--encoding", encoding), ["Tea", text])
 
-    def test_utf8_is_refused_under_the_name_of_a_code_page(self):
-        result = run_import(namespace(), save(MENU.encode()), "--encoding=windows-1250", "--batch=1", check=False)
-        self.assert_fails(result, "reads as UTF-8", "0 rows were written")
+    def test_a_code_page_needs_consent_for_a_file_that_is_also_utf8(self):
+        name = namespace()
+        result = run_import(name, save(MENU.encode()), "--encoding=windows-1250", "--batch=1", check=False)
+        self.assert_fails(result, "also valid UTF-8", "--yes")
+        self.assertEqual(records(name), {})
+        for codec, text in (("gbk", "茅台"), ("cp1250", "PÓŁ")):
+            content = f"sku,name\n1,{text}\n".encode(codec)
+            self.assertEqual(self.column(content, "name", "--encoding", codec, "--yes"), [text])
 
     def test_unicode_without_a_mark_is_named_and_a_mark_overrides_the_name(self):
         for codec, encoding in (("utf-16-le", "utf16le"), ("utf-16-be", "utf16be"), ("utf-8-sig", "latin1")):
