@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+internal import MeshCore
 internal import MeshHealth
 internal import MeshStore
 internal import MeshTrust
@@ -28,23 +29,32 @@ struct BackupLog: Sendable {
     /// Without a `limit`, only the sole server of a central site expects a first backup. Of
     /// several, the operator may back up any one.
     func status(among servers: [Certificate]) throws -> BackupStatus {
-        let own: Ticket = store.identity.certificate.ticket
-        let isSoleCentre: Bool =
-            own.isCentral
-            && !servers.contains { $0.ticket.site == own.site && $0.ticket.node != own.node }
-        let expectsFirst: Bool = limit.map { $0 > 0 } ?? isSoleCentre
         let entries: [(name: [UInt8], value: [UInt8])] = try store.localState.all(.backup)
         func time(of event: Event) -> UInt64? {
             entries.first { $0.name == event.name }
                 .flatMap { UInt64(String(decoding: $0.value, as: UTF8.self)) }
         }
+        let isCentral: Bool = store.identity.certificate.ticket.isCentral
+        let expectsFirst: Bool =
+            try limit.map { $0 > 0 }
+            ?? (isCentral && time(of: .completed) == nil && !hasNeighbour(among: servers))
         if expectsFirst, time(of: .expected) == nil {
             store.attempt("note that backups are expected") { try record(.expected) }
         }
         return BackupStatus(
             completed: time(of: .completed),
             expectedSince: expectsFirst ? time(of: .expected) : nil,
-            limit: limit, isCentral: own.isCentral, now: now)
+            limit: limit, isCentral: isCentral, now: now)
+    }
+
+    private func hasNeighbour(among servers: [Certificate]) throws -> Bool {
+        let own: Ticket = store.identity.certificate.ticket
+        let others: [Certificate] = servers.filter {
+            $0.ticket.site == own.site && $0.ticket.node != own.node && !store.revoked.contains($0)
+        }
+        guard !others.isEmpty else { return false }
+        let departures: [NodeID: UInt64] = try store.peers.departureTimes()
+        return others.contains { departures[$0.node] == nil }
     }
 
     private func record(_ event: Event) throws {

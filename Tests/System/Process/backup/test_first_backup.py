@@ -15,5 +15,9 @@ def test_a_centre_expects_its_first_backup_unless_its_site_has_another_server(me
 
     centre.start()
     assert overdue(centre) == {"hq/centre"}
-    mesh.join("second").start(f"--mesh-seeds={centre.address}")
+    second = mesh.join("second")
+    second.start(f"--mesh-seeds={centre.address}")
     eventually(lambda: not overdue(centre), "the second server to end the issue")
+    eventually(lambda: second.ctl("sync", check=False).returncode == 0, "the second server to fill")
+    second.ctl("leave")
+    eventually(lambda: overdue(centre) == {"hq/centre"}, "the issue to return")
