@@ -23,8 +23,7 @@ struct StatementCommand: AsyncParsableCommand {
 
                 A caller who may run the statement sees its full result, whatever their other \
                 permissions. To show each only their own records, use WHERE _writer = caller(). \
-                Programs on the server's host may run any statement. Remote clients need a token \
-                with --allow _statements:r:NAME.
+                A client needs a token with --allow _statements:r:NAME.
 
                 Example:
                   meshctl statement create cheap --parameter max \\
