@@ -174,7 +174,8 @@ struct Import: AsyncParsableCommand {
     private func checkRepeats(in scan: FileScan, merge: String?) throws -> KeyCount.Repeats {
         let repeats: KeyCount.Repeats
         do { repeats = try scan.keys.repeats() } catch {
-            Console.report("could not check for duplicate keys: \(error)")
+            let risk: String = "could not check for duplicate keys, which may lose rows: \(error)"
+            try Consent.require([name(risk)], isDryRun: dryRun)
             return KeyCount.Repeats()
         }
         if merge == "log", let change = repeats.changed.first {

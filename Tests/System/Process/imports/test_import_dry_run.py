@@ -209,6 +209,15 @@ class ImportDryRun(unittest.TestCase):
             self.assertRegex(result.stderr, f"{reason}, so only the file is checked, not .*schema")
             self.assertIn("the limit is", run_import(name, f"sku,x\na,{'x' * 66_000}", "--dry-run", *flags).stderr)
 
+    def test_keys_that_cannot_be_compared_need_consent(self):
+        name = namespace()
+        (sandbox.path / "many").write_text("sku,x\n" + "".join(f"{n},1\n" for n in range(140_000)))
+        command = ["meshctl", "import", name, "many", "--key=sku", f"--data={server.data}"]
+        result = sandbox.run(*command, env={"TMPDIR": "many/no"}, check=False)
+        self.assertEqual(result.returncode, ExitCode.ERROR)
+        self.assertIn("risk: many: could not check for duplicate keys", result.stderr)
+        self.assertEqual(stored(name), [])
+
     def test_a_large_file_needs_no_temporary_directory(self):
         name = namespace()
         (sandbox.path / "rows").write_text("sku,x\n" + "".join(f"{n:02},{'x' * 9000}\n" for n in range(40)))
