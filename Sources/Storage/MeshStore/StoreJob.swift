@@ -38,6 +38,15 @@ enum StoreJob {
         }
     }
 
+    /// Whether the job does nothing, and only tells its caller that all earlier jobs have run.
+    var isBarrier: Bool {
+        switch self {
+        case .ingest(let messages, _): messages.isEmpty
+        case .rebalanceRights(let counters, _): counters.isEmpty
+        default: false
+        }
+    }
+
     /// The jobs to pass to `RecordTransaction`, which returns one result for each.
     var recordJobs: [RecordJob] {
         switch self {

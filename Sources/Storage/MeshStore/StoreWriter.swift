@@ -203,14 +203,17 @@ package final class StoreWriter: Sendable {
         let permanentRecordsUpdate = Result { try reader.permanentRecords.didCommit(outcome) }
         let purgeUpdate = Result { try reader.purging.didCommit(outcome, in: reader.records) }
         var results = outcome.jobResults[...]
-        var postponed: [WriterBacklog.Entry] = []
+        var postponed: [Int: WriterBacklog.Entry] = [:]
         observers.completing {
             // A caller may wait for replicas as soon as it is answered, so the commits go first.
             if !outcome.committed.isEmpty { observers.committed(outcome.committed) }
-            for job in jobs {
+            for (position, job) in jobs.enumerated() {
                 if case .write = job, case .postponed(let rows)? = results.first {
-                    postponed.append(WriterBacklog.Entry(job, rowsAtLeast: rows))
+                    postponed[position] = WriterBacklog.Entry(job, rowsAtLeast: rows)
                     results.removeFirst()
+                } else if job.isBarrier, !postponed.isEmpty {
+                    postponed[position] = WriterBacklog.Entry(job)
+                    results.removeFirst(job.recordJobs.count)
                 } else {
                     job.complete(&results)
                 }

@@ -9,19 +9,20 @@ internal import MeshTrust
 ///
 /// Jobs run in order of arrival, except that small writes overtake while bulk is waiting. That is
 /// safe because no overtaken job has been answered, so the write could as well have arrived first.
-/// Maintenance other than a trim never overtakes, and can therefore serve as a barrier. After
-/// `overtakesMax` transactions, one starts at the front of the queue, so nothing starves.
+/// Barriers and maintenance other than a trim never overtake. After `overtakesMax` transactions,
+/// one starts at the front of the queue, so nothing starves.
 struct WriterBacklog {
     struct Entry {
         let job: StoreJob
         /// This is nil unless the job is bulk.
         fileprivate let bulk: WriteSize?
+        fileprivate var arrival: Int = 0
 
         fileprivate var isSmallWrite: Bool { bulk == nil && job.isApplicationWrite }
 
         var mayOvertake: Bool {
             switch job {
-            case .ingest, .transfer: bulk == nil
+            case .ingest, .transfer: bulk == nil && !job.isBarrier
             default: isSmallWrite
             }
         }
@@ -48,6 +49,8 @@ struct WriterBacklog {
     private static let trimSize: WriteSize = WriteSize(rows: Trim.rowsMax, bytes: 0)
 
     private var entries: [Entry] = []
+    private var arrivals: Int = 0
+    private var takenArrivals: [Int] = []
     private var overtakes: Int = 0
     private var tookSmallWrite: Bool = false
     private var hasNewSmallWrite: Bool = false
@@ -98,7 +101,10 @@ struct WriterBacklog {
         }
     }
 
-    mutating func add(_ entry: Entry) {
+    mutating func add(_ new: Entry) {
+        var entry: Entry = new
+        arrivals += 1
+        entry.arrival = arrivals
         if entry.isSmallWrite { noteSmallWrite() }
         guard entry.job.isTrim else { return entries.append(entry) }
         // Every transaction asks for a trim until one has run.
@@ -109,12 +115,22 @@ struct WriterBacklog {
         entries.insert(entry, at: barrier.map { $0 + 1 } ?? 0)
     }
 
-    mutating func putBack(_ postponed: [Entry]) { entries.insert(contentsOf: postponed, at: 0) }
+    /// Returns jobs to their places. At the front, those that had overtaken could starve the rest.
+    ///
+    /// - Parameter postponed: by position in the last transaction.
+    mutating func putBack(_ postponed: [Int: Entry]) {
+        for (position, var entry) in postponed {
+            entry.arrival = takenArrivals[position]
+            entries.append(entry)
+        }
+        entries.sort { $0.arrival < $1.arrival }
+    }
 
     mutating func takeAll() -> [StoreJob] { exchange(&entries, with: []).map(\.job) }
 
     mutating func takeTransaction() -> [StoreJob] {
         let taken: [Entry] = takeEntries()
+        takenArrivals = taken.map(\.arrival)
         tookSmallWrite = taken.contains(where: \.isSmallWrite)
         takenBulkRows = taken.reduce(0) { $0 + ($1.bulk?.rows ?? 0) }
         return taken.map(\.job)

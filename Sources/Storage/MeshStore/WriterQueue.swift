@@ -119,12 +119,13 @@ final class WriterQueue: Sendable {
     func takeRunning() -> [StoreJob] { state.withLock { exchange(&$0.running, with: []) } }
 
     /// Takes back postponed jobs. They were admitted before, so only a suspension refuses them.
-    func putBack(_ entries: [WriterBacklog.Entry]) {
+    func putBack(_ entries: [Int: WriterBacklog.Entry]) {
         let suspension: StoreError? = state.withLock { state in
             if state.suspension == nil { state.waiting.putBack(entries) }
             return state.suspension
         }
-        if let suspension { for entry in entries { entry.job.fail(suspension) } }
+        guard let suspension else { return }
+        for (_, entry) in entries.sorted(by: { $0.key < $1.key }) { entry.job.fail(suspension) }
     }
 
     func suspend(with error: StoreError?) {

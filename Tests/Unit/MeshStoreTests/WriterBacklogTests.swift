@@ -46,6 +46,19 @@ import Testing
         }
     }
 
+    @Test mutating func `keeps a barrier behind the batches`() throws {
+        try write(500)
+        backlog.add(WriterBacklog.Entry(.ingest([]) { _ in }))
+        #expect(backlog.takeTransaction().map(\.isBarrier) == [false, true])
+    }
+
+    @Test mutating func `returns a postponed write to its place`() throws {
+        try write(500, 1, 2, 502)
+        let taken: [StoreJob] = backlog.takeTransaction()
+        backlog.putBack([1: WriterBacklog.Entry(taken[1], rowsAtLeast: 8192)])
+        expect([500], [2], [502])
+    }
+
     @Test mutating func `puts small writes first without starving the batches`() throws {
         try write(500, 1000, 502, 1, 2)
         expect([1, 2])
