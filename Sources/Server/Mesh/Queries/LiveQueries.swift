@@ -20,13 +20,14 @@ final class LiveQueries: IndexObserver {
         let shared: SharedResult
         /// While this is valid, the last check of the client's access still holds.
         let authorization: Mutex<AccessValidity?> = Mutex(nil)
+        private let account: String
         private let entry: Int
         private let owner: LiveQueries
 
-        init(to query: Query, in owner: LiveQueries) throws {
+        init(to query: Query, for account: String, in owner: LiveQueries) throws {
             let footprint = try QueryFootprint(query)
             let subscription = try owner.hub.subscribe(to: .nothing)
-            (self.owner, self.subscription) = (owner, subscription)
+            (self.account, self.owner, self.subscription) = (account, owner, subscription)
             (entry, shared) = owner.editRegistry { $0.add(subscription.id, to: footprint) }
         }
 
@@ -34,7 +35,7 @@ final class LiveQueries: IndexObserver {
 
         /// Waits for the disk, but not for an index that is being built.
         func result(from index: FieldIndex) async throws -> LiveResult {
-            try await shared.value {
+            try await shared.value(for: account) {
                 owner.runs.add(1, ordering: .relaxed)
                 return try await index.execute(shared.footprint.query, timeout: .zero)
             }

@@ -67,7 +67,8 @@ public struct QueryService: Sendable {
         do {
             // Subscribers share results, so first index the writes acknowledged before this call.
             try await index.prepare(for: query)
-            let subscriber = try LiveQueries.Subscriber(to: query, in: queryEngine.live)
+            let subscriber = try LiveQueries.Subscriber(
+                to: query, for: access.account, in: queryEngine.live)
             return LiveQuery(
                 first: try await subscriber.result(from: index), subscriber: subscriber,
                 store: store,

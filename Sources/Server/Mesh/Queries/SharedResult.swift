@@ -18,12 +18,13 @@ final class SharedResult: Sendable {
     private static let bytesMax: Int = 64 << 20
     /// Each result may have this size, so that large ones cannot keep ordinary ones out.
     private static let freeBytes: Int = 32 << 10
-    /// What all results in this process have beyond that.
-    private static let bytesUsed: Mutex<Int> = Mutex(0)
+    /// What the results in this process have beyond that, by the client that first ran each.
+    private static let bytesUsed: Mutex<[String: Int]> = Mutex([:])
 
     let footprint: QueryFootprint
     let delivery: Mutex<(any LiveDelivery)?> = Mutex(nil)
     private let validity: Mutex<Validity> = Mutex(.stale)
+    private let payer: Mutex<String?> = Mutex(nil)
     /// This is held during a run, so that the other subscribers wait for its result.
     private let turn: AsyncSemaphore = AsyncSemaphore(permits: 1)
     private let last: Mutex<LiveResult> = Mutex(LiveResult())
@@ -31,8 +32,8 @@ final class SharedResult: Sendable {
     init(_ footprint: QueryFootprint) { self.footprint = footprint }
 
     deinit {
-        let held: Int = Self.charge(for: last.withLock { $0 })
-        Self.bytesUsed.withLock { $0 -= held }
+        guard let account = payer.withLock({ $0 }) else { return }
+        _ = Self.reserve(-Self.charge(for: last.withLock { $0 }), for: account)
     }
 
     func invalidate() { validity.withLock { $0 = .stale } }
@@ -49,13 +50,15 @@ final class SharedResult: Sendable {
     }
 
     /// After a failed run, the next caller tries again.
-    func value(orRun run: () async throws -> ResultPage) async throws -> LiveResult {
+    func value(
+        for account: String, orRun run: () async throws -> ResultPage
+    ) async throws -> LiveResult {
         try await turn.withPermit {
             if case .current = validity.withLock({ $0 }) { return last.withLock { $0 } }
             validity.withLock { $0 = .running }
             let result: ResultPage = try await run()
             let next = try LiveResult(result, to: footprint.query)
-            try keep(next)
+            try keep(next, for: account)
             // The cursor marks the page's end only if it has no offset; otherwise it is the start.
             let page = QueryFootprint.Page(
                 end: result.next?.offset == 0 ? result.next?.cursor : nil,
@@ -65,18 +68,28 @@ final class SharedResult: Sendable {
         }
     }
 
-    private func keep(_ next: LiveResult) throws {
+    private func keep(_ next: LiveResult, for account: String) throws {
         let growth: Int = Self.charge(for: next) - Self.charge(for: last.withLock { $0 })
-        try Self.bytesUsed.withLock { used in
-            guard used + growth <= Self.bytesMax else {
-                throw MeshError(
-                    .busy,
-                    "the large results of live queries may take \(Self.bytesMax >> 20) MiB in all; lower the limit, or select fewer fields"
-                )
-            }
-            used += growth
+        let owner: String = payer.withLock { $0 } ?? account
+        guard growth == 0 || Self.reserve(growth, for: owner) else {
+            throw MeshError(
+                .busy,
+                "the large results of live queries may take \(Self.bytesMax >> 20) MiB, and half of that per client; lower the limit, or select fewer fields"
+            )
         }
+        payer.withLock { $0 = owner }
         last.withLock { $0 = next }
+    }
+
+    private static func reserve(_ growth: Int, for account: String) -> Bool {
+        bytesUsed.withLock { used in
+            let own: Int = used[account, default: 0] + growth
+            guard own <= bytesMax / 2, used.values.reduce(growth, +) <= bytesMax else {
+                return false
+            }
+            used[account] = own > 0 ? own : nil
+            return true
+        }
     }
 
     private static func charge(for result: LiveResult) -> Int {

@@ -140,18 +140,21 @@ def test_large_live_results_share_their_memory(server, staff, ask):
     for number in range(7):
         assert server.put(f"left/large/{number}", {"name": "large", "note": "x" * 60_000}).status == 201
 
-    def page(stack, limit):
-        return follow(server, stack, staff, "/v1/query/left", {"selector": {"name": "large"}, "limit": limit})
+    board = server.token("board", "left:r")
+
+    def page(stack, limit, client=staff):
+        return follow(server, stack, client, "/v1/query/left", {"selector": {"name": "large"}, "limit": limit})
 
     def fill():
         with ExitStack() as stack:
             pages = (page(stack, limit) for limit in range(10, 200))
             refused = next(response for response in pages if response.status != 200)
             # One more subscriber of a result takes no memory.
-            return refused.status, json.load(refused)["detail"], page(stack, 10).status
+            shared, other = page(stack, 10), page(stack, 999, board)
+            return json.load(refused)["detail"], refused.status, shared.status, other.status
 
-    status, detail, shared = beside_a_till(server, ask, fill)
-    assert (status, shared) == (503, 200)
+    detail, *statuses = beside_a_till(server, ask, fill)
+    assert statuses == [503, 200, 200]
     assert "64 MiB" in detail
     with ExitStack() as stack:
         eventually(lambda: page(stack, 1000).status == 200, "memory for a result")
