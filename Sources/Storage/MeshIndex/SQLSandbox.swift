@@ -29,6 +29,7 @@ final class SQLSandbox {
     /// Their time is quadratic in it, and reaches a few seconds at this size.
     private static let preparationMemoryMax: Int = 8 << 20
     private static let instructionsMax: Int32 = 50_000
+    private static let textBytesMax: Int = 20_000
 
     private var connection: OpaquePointer?
     private let time: Duration
@@ -105,7 +106,7 @@ final class SQLSandbox {
             if let namespace = tables[name] { rootPages[sqlite3_column_int64(row, 1)] = namespace }
         }
         for (limit, maximum) in [
-            (SQLITE_LIMIT_LENGTH, 65_536), (SQLITE_LIMIT_SQL_LENGTH, 20_000),
+            (SQLITE_LIMIT_LENGTH, 65_536),
             (SQLITE_LIMIT_COLUMN, 200), (SQLITE_LIMIT_EXPR_DEPTH, 100),
             (SQLITE_LIMIT_COMPOUND_SELECT, 20), (SQLITE_LIMIT_VDBE_OP, Self.instructionsMax),
             (SQLITE_LIMIT_ATTACHED, 0), (SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 100),
@@ -347,6 +348,9 @@ final class SQLSandbox {
     }
 
     private func prepare(_ sql: String) throws -> OpaquePointer {
+        guard sql.utf8.count <= Self.textBytesMax else {
+            throw SQLSandboxError(reason: "a statement may have at most \(Self.textBytesMax) bytes")
+        }
         var (statement, rest): (OpaquePointer?, UnsafePointer<CChar>?)
         let text = Array(sql.utf8CString)
         let limitName: String = "preparation's memory limit"

@@ -6,7 +6,10 @@ import json
 import unittest
 from contextlib import closing
 
-from harness import Mesh, Sandbox
+from harness import Mesh, Sandbox, request
+
+from ..queries.test_budgets import MEMORY_KIBIBYTES, PATIENCE_SECONDS, selling
+from ..tooling.node import Node
 
 JSON = {"Content-Type": "application/json"}
 
@@ -19,17 +22,28 @@ def puts(count, namespace="plain", text=""):
     return [{"op": "put", "namespace": namespace, "key": f"{n:04}", "text": text} for n in range(count)]
 
 
+class PromptNode(Node):
+    def http(self, method, path, body=None, headers=None):
+        return request(self.http_port, method, path, body, headers, PATIENCE_SECONDS)
+
+
 class Limits(unittest.TestCase):
+    """A till sells throughout."""
+
     @classmethod
     def setUpClass(cls):
         mesh = Mesh(cls.enterClassContext(Sandbox()))
-        cls.server = server = mesh.join("centre")
-        server.start()
-        for name, merge in (("plain", "register"), ("objects", "fields"), ("counts", "counter")):
+        cls.server = server = PromptNode(mesh, "centre")
+        for name, merge in (("menu", "register"), ("plain", "register"), ("objects", "fields"), ("counts", "counter")):
             mesh.namespace(server, name, merge)
         for number in range(18):
             mesh.namespace(server, f"n{number}", "register")
         server.ctl("index", "create", "n0", *(f"f{n}" for n in range(9)))
+        server.ctl("index", "create", "n3", "--text=body")
+        cls.enterClassContext(selling(server))
+
+    def tearDown(self):
+        self.assertLess(self.server.peak_kibibytes(), MEMORY_KIBIBYTES)
 
     def walk(self, name, limit, status, send):
         """`send(limit)` must succeed, and `send(limit + 1)` must get a problem document with this status."""
@@ -52,6 +66,7 @@ class Limits(unittest.TestCase):
         walk("media type", 127, 400, lambda n: put("plain/type", headers={"Content-Type": "a/".ljust(n, "b")}))
         walk("nesting", 32, 400, lambda n: put("plain/deep", nested(n), JSON))
         walk("idempotency key", 128, 400, lambda n: put("plain/retry", headers={"Idempotency-Key": "i" * n}))
+        walk("time to live", 3650, 400, lambda n: put(f"plain/ttl?ttl={n}d"))
         walk("object", 65536, 413, lambda n: put(f"objects/size{n}", b'{"a":"' + b"x" * (n - 8) + b'"}', JSON))
         walk("fields", 512, 413, lambda n: put(f"objects/count{n}", {f"f{i}": 1 for i in range(n)}))
         walk("field name", 255, 400, lambda n: put("objects/name", {"f" * n: 1}))
@@ -102,6 +117,9 @@ class Limits(unittest.TestCase):
         def get(path, headers=None):
             return self.server.http("GET", path, headers=headers)
 
+        def feed(**members):
+            return self.server.http("POST", "/v1/changes", {"namespaces": ["n1"], "follow": False, **members})
+
         def token(count):
             grants = [f"plain:r:{n}" for n in range(count)]
             return self.server.admin("POST", "/v1/tokens", {"name": f"t{count}", "allow": grants})
@@ -116,6 +134,7 @@ class Limits(unittest.TestCase):
         walk("wait", 30_000, 400, lambda n: self.put(f"plain/wait?wait={n}ms"))
         walk("copies", 16, 400, lambda n: self.put(f"plain/ack?ack=site:{n}&wait=1ms"))
         walk("feed namespaces", 64, 413, lambda n: get("/v1/changes?follow=false&namespace=" + ",".join(["n1"] * n)))
+        walk("feed sites", 4096, 400, lambda n: feed(sites=[f"s{i}" for i in range(n)]))
         walk("document", 573_448, 413, lambda n: self.server.http("POST", "/v1/query/n0", b"{}".ljust(n)))
         walk("grants", 64, 400, token)
         sizes = (32 << 20, (32 << 20) + 1)
@@ -134,7 +153,24 @@ class Limits(unittest.TestCase):
         def names(count):
             return [f"f{n}" for n in range(count)]
 
-        walk = self.walk
+        def statement(text, **members):
+            return self.server.admin("PUT", "/v1/statements/limit", {"sql": text, **members})
+
+        def conjunction(depth):
+            return {"$and": [conjunction(depth - 1)]} if depth > 1 else {"f0": 1}
+
+        def parameters(count):
+            return statement("SELECT " + ", ".join("?" * count), parameters=names(count))
+
+        select, walk = "SELECT 1 FROM n0", self.walk
+        walk("path", 8, 400, lambda n: index(fields=[".".join(names(n))]))
+        walk("name in a path", 256, 400, lambda n: index(fields=["f" * n]))
+        walk("levels", 16, 400, lambda n: query(selector=conjunction(n)))
+        walk("expression", 256, 400, lambda n: query(selector={"f0": {"$regex": "a" * n}}))
+        walk("SQL", 20_000, 400, lambda n: self.server.admin("POST", "/v1/sql", {"sql": select.ljust(n - 1) + "x"}))
+        walk("search words", 64, 400, lambda n: self.server.http("POST", "/v1/query/n3", {"text": " ".join(names(n))}))
+        walk("named statement", 16 << 10, 400, lambda n: statement(select.ljust(n - 1) + "x"))
+        walk("parameters", 32, 400, parameters)
         walk("indexed fields", 32, 400, lambda n: index(fields=names(n)))
         walk("text fields", 8, 400, lambda n: index(text=names(n)))
         walk("$in", 200, 400, lambda n: query(selector={"f0": {"$in": list(range(n))}}))
