@@ -35,11 +35,13 @@ package struct BackupSeal: Sendable {
     private let boxes: [[[UInt8]]]
 
     package init(
-        key: [UInt8], meshID: MeshID, rootVersion: UInt32, label: String, holders: [Holders]
+        key: [UInt8], meshID: MeshID, rootVersion: UInt32, label: String, holders: [Holders],
+        random: (_ count: Int) -> [UInt8]
     ) throws(BackupError) {
         var boxes: [[[UInt8]]] = []
         for group in holders {
-            let shares = SecretShares.split(key, into: group.keys.count, threshold: group.threshold)
+            let shares = SecretShares.split(
+                key, into: group.keys.count, threshold: group.threshold, random: random)
             boxes.append(zip(group.keys, shares).compactMap { VerifyingKey($0).seal($1) })
             guard boxes.last?.count == group.keys.count else { throw .corrupt("a key is invalid") }
         }

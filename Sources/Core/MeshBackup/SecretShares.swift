@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import MeshCrypto
-
 /// Shamir's secret sharing, byte by byte in the field of AES. Share `i` is the value at `i + 1`.
 enum SecretShares {
     /// Any `threshold` of the shares give the secret, and fewer say nothing about it.
-    static func split(_ secret: [UInt8], into count: Int, threshold: Int) -> [[UInt8]] {
-        let terms: [[UInt8]] = (1..<threshold).map { _ in Sodium.random(secret.count) } + [secret]
+    static func split(
+        _ secret: [UInt8], into count: Int, threshold: Int, random: (_ count: Int) -> [UInt8]
+    ) -> [[UInt8]] {
+        let terms: [[UInt8]] = (1..<threshold).map { _ in random(secret.count) } + [secret]
         return (0..<count).map { index in
             terms.dropFirst().reduce(terms[0]) { sum, term in
                 zip(sum, term).map { product($0, UInt8(index + 1)) ^ $1 }

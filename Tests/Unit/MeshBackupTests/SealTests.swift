@@ -20,7 +20,8 @@ import Testing
     private func encodedSeal(threshold: Int) throws -> [UInt8] {
         let holders = BackupSeal.Holders(.root, threshold: threshold, of: keys.map(\.publicKey.id))
         return try BackupSeal(
-            key: secret, meshID: .zero, rootVersion: 1, label: "a", holders: [holders]
+            key: secret, meshID: .zero, rootVersion: 1, label: "a", holders: [holders],
+            random: Sodium.random
         ).encoded
     }
 

@@ -420,7 +420,7 @@ import Testing
         let path: String = "\(root)/menu/trees/\(releases[1].id)/a"
         let layout: Layout = try #require(store.layout(releases[1].id))
         let served = try ReleaseFile(0, of: layout, at: path, stamps: store.stamps)
-        let isCurrent: (@Sendable () -> Bool)? = served.watch(at: path)
+        let isCurrent: (@Sendable () -> Bool)? = served.watch()
         #expect(isCurrent?() == true)
 
         #expect(store.scrub(releases[0].id, from: 0, budget: .max).damaged == [0])

@@ -106,7 +106,7 @@ struct BackupCommand: AsyncParsableCommand {
         DraftFile.canReplace(file) && file != "-" ? nil : try Self.stream(at: file, isPlain: plain)
     }
 
-    /// - Parameter isPlain: whether to take other users' access from a file that a shell has opened.
+    /// - Parameter isPlain: whether to close a file that a shell has opened to other users.
     static func stream(at file: String, isPlain: Bool) throws -> SystemFile {
         let stream: SystemFile = file == "-" ? .standardOutput : try DraftFile.stream(at: file)
         guard isatty(stream.descriptor) == 0 else {

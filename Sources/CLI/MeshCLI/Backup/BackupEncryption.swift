@@ -2,6 +2,7 @@
 
 import MeshBackup
 import MeshCore
+import MeshCrypto
 import MeshTrust
 
 /// Turns the archive that a server sends into the bytes to store.
@@ -50,7 +51,7 @@ struct BackupEncryption {
         encryptor = try BackupCipher.Encryptor { [holders] key in
             try BackupSeal(
                 key: key, meshID: root.meshID, rootVersion: root.version, label: manifest.label,
-                holders: holders)
+                holders: holders, random: Sodium.random)
         }
         defer { (scout, held) = (nil, []) }
         return encryptor?.encrypt(held) ?? []

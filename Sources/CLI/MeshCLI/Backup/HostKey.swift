@@ -21,6 +21,7 @@ struct HostKey {
     }
 
     func read() -> SigningKey? {
+        // Without a readable key, the caller asks for the key directory.
         let seed: [UInt8]? = try? DataDirectory.readSecret(path, isUserSupplied: true)
         return seed.flatMap { Bytes32($0) }.map { SigningKey(seed: $0, isGuarded: true) }
     }

@@ -51,7 +51,7 @@ final class NodeParts: Sendable {
         logger base: Logger, clock: any NodeClock
     ) throws {
         (self.configuration, self.clock) = (configuration, clock)
-        uploads = ActiveUploads(clock: clock)
+        (uploads, lifecycle) = (ActiveUploads(clock: clock), Lifecycle(clock: clock))
         logger = activityLog.recording(base, clock: clock)
         let loopbackFile = LoopbackWatchFile(in: configuration.directory)
         storage = try backend.open(configuration, key: key, logger: logger, clock: clock)
@@ -62,7 +62,6 @@ final class NodeParts: Sendable {
         runtime = NodeRuntime(
             store: store, scheduler: scheduler, marker: CatchUpFile(in: configuration.directory),
             expectsPeers: !configuration.seeds.isEmpty || configuration.directory.hasHadPeers)
-        lifecycle = Lifecycle(clock: clock)
         identity = IdentityUpdater(
             directory: configuration.directory, storage: storage, store: store.reader, files: files,
             lifecycle: lifecycle, counters: counters, logger: logger)
@@ -103,10 +102,8 @@ final class NodeParts: Sendable {
                 clients: clients, rejections: rejections, leases: leases, growth: growth,
                 readiness: readiness),
             process: process)
-        shards = ShardService(
-            store: store.reader, sources: sources,
-            handOver: HandOverReceiver(
-                store: store.reader, engine: engine, departure: departureState))
+        let inbox = HandOverReceiver(store: store.reader, engine: engine, departure: departureState)
+        shards = ShardService(store: store.reader, sources: sources, handOver: inbox)
         departure = Departure(
             storage: storage, writer: store.writer, directory: configuration.directory,
             engine: engine, shards: shards, state: departureState, lifecycle: lifecycle,
