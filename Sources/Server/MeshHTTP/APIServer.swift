@@ -186,7 +186,8 @@ public struct APIServer: Sendable {
                 logger: logger)
         }
         let publicWatcher: PublicCertificateWatcher = await loading.value
-        if !configuration.isLoopbackExplicit { await node.clients.watchLoopback() }
+        await node.clients.watchLoopback(
+            chosen: configuration.isLoopbackExplicit ? configuration.loopbackNeedsToken : nil)
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             tasks.addTask(executorPreference: node.disk.readers) {
                 await publicWatcher.run(on: node.clock)

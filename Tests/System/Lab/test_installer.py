@@ -26,5 +26,7 @@ def test_a_fleet_of_the_previous_release_upgrades_by_its_own_installer_and_loses
     command(sys.executable, "tools/packaging/tests/fleet_upgrade.py", old_package, BIN)
 
 
+# The released installer waits out its ten minutes. Process/access/test_loopback.py has the server's part.
+@pytest.mark.soak
 def test_its_installer_undoes_an_upgrade_that_locks_out_a_local_program_and_says_what_to_do(command, old_package):
     command(sys.executable, "tools/packaging/tests/fleet_upgrade.py", old_package, BIN, "--lockout")

@@ -17,8 +17,4 @@ import Testing
         let watch = LoopbackWatch(version: "0.6.0", startMs: 1000 * day)
         #expect(!watch.isActive(in: "0.6.0", atMs: 100 * day))
     }
-
-    @Test func `never begins at a new server`() {
-        #expect(!LoopbackWatch(version: "0.6.0", startMs: nil).isActive(in: "0.6.0", atMs: 0))
-    }
 }

@@ -76,7 +76,7 @@ struct UICommand: AsyncParsableCommand {
     }
 
     /// Returns nil if the server cannot store a token, so that the console still opens when the
-    /// disk is full.
+    /// disk is full. It then asks for an existing token.
     private func makeToken(_ client: NodeClient) async throws -> TokenView? {
         let user = ProcessInfo.processInfo.userName.filter {
             $0.isASCII && ($0.isLetter || $0.isNumber)
@@ -87,7 +87,7 @@ struct UICommand: AsyncParsableCommand {
             name: "ui-\(user.lowercased())-\(String(UInt32.random(in: 0...0xff_ffff), radix: 16))",
             allow: ["_operator:\(right)", "*:\(right)", "_sql"], expiresMs: UInt64(expiry * 1000))
         do { return try await client.makeToken(wanted) } catch let problem as Problem {
-            Console.warn("the link does not sign in, for lack of a token: \(problem.detail)")
+            Console.warn("sign in with a token of your own; none can be made: \(problem.detail)")
             return nil
         }
     }

@@ -11,17 +11,16 @@ package struct LoopbackWatch: Codable, Equatable, Sendable {
     private static let milliseconds: UInt64 = 7 * 86_400_000
 
     private let version: String
-    /// On the wall clock; nil for a server that never ran an earlier version.
-    private let startMs: UInt64?
+    /// On the wall clock.
+    private let startMs: UInt64
 
-    package init(version: String, startMs: UInt64?) {
+    package init(version: String, startMs: UInt64) {
         self.version = version
         self.startMs = startMs
     }
 
     /// The next upgrade ends the watch, so that it cannot be undone in the same way.
     package func isActive(in running: String, atMs now: UInt64) -> Bool {
-        guard running == version, let startMs else { return false }
-        return max(now, startMs) - min(now, startMs) < Self.milliseconds
+        running == version && max(now, startMs) - min(now, startMs) < Self.milliseconds
     }
 }

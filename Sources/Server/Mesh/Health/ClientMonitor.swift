@@ -92,12 +92,28 @@ package final class ClientMonitor: Sendable {
             .unauthenticated, at: host, isWrite: false, failure: (RequestWatch.tlsNotOffered, nil))
     }
 
-    /// Begins or continues the `LoopbackWatch`.
-    package func watchLoopback() async {
-        let watch: LoopbackWatch? = try? await store.readers.perform { [self] in
-            store.attempt("keep the time of the upgrade") { try loopbackFile.open(at: store.nowMs) }
+    /// Begins or continues the `LoopbackWatch`, unless the operator has made a choice.
+    ///
+    /// - Parameter needsToken: that choice; nil if `http.loopback` is not set.
+    package func watchLoopback(chosen needsToken: Bool?) async {
+        _ = try? await store.readers.perform { [self] in
+            store.attempt("keep the time of the upgrade") { try openLoopbackWatch(needsToken) }
         }
+    }
+
+    private func openLoopbackWatch(_ needsToken: Bool?) throws {
+        if needsToken == false { return try loopbackFile.remove() }
+        if loopbackFile.exists {
+            guard needsToken == nil else { return }
+            let saved: LoopbackWatch? = try loopbackFile.read()
+            loopbackWatch.withLock { $0 = saved }
+            return
+        }
+        let watch: LoopbackWatch? =
+            needsToken == nil ? LoopbackWatch(version: meshVersion, startMs: store.nowMs) : nil
+        // This comes first, so that a full disk does not hide a lockout.
         loopbackWatch.withLock { $0 = watch }
+        try loopbackFile.save(watch)
     }
 
     private var isWatchingLoopback: Bool {

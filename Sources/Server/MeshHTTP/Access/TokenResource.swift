@@ -53,7 +53,7 @@ struct TokenResource: Sendable {
         guard call.access.session == nil else {
             throw Problem.forbidden("a cookie would let published pages use this paired session")
         }
-        // Programs on the server's own host need no token.
+        // An open loopback needs no cookie.
         guard case .token(let token) = call.access, let secret = Gatekeeper.secret(of: call.request)
         else { return Response(status: .noContent) }
         let seconds = min(tokens.remainingSecondsMax(of: token) ?? .max, Self.sessionSeconds)

@@ -19,8 +19,6 @@ struct ClientObserver: Sendable {
     ]
     private static let interactivePaths: Set<Substring> = ["records", "batch", "query"]
     private static let bulkPaths: Set<Substring> = ["files", "changes", "statements"]
-    /// What a browser requests before its user can sign in to the console.
-    private static let signInPaths: Set<String> = ["/v1/whoami", "/favicon.ico"]
     private static let bulkBytes: Int = 16 << 10
 
     let monitor: ClientMonitor
@@ -48,9 +46,12 @@ struct ClientObserver: Sendable {
         monitor.count(caller, at: peer.address ?? "", isWrite: false, failure: nil, times: count)
     }
 
+    /// Ignores the console's first request, and a scanner's, which no open server would serve.
     func observeLocalRefusal(of request: Request) {
-        if request.headers.has(.secFetchSite), Self.signInPaths.contains(request.path) { return }
-        monitor.countLocalRefusal()
+        if request.headers.has(.secFetchSite), request.path == "/v1/whoami" { return }
+        if request.path.hasPrefix("/content/") || (try? RouteTable.match(request)) != nil {
+            monitor.countLocalRefusal()
+        }
     }
 
     func observe(_ request: Request, _ response: Response, since start: NIODeadline) {

@@ -23,6 +23,11 @@ def check_in(server, phase):
     return server.admin("POST", "/v1/upgrade", {"release": "1.2", "phase": phase})
 
 
+def assert_no_lockout(server):
+    assert server.http("GET", SOUP).status == HTTPStatus.UNAUTHORIZED
+    assert (lockouts(server), check_in(server, "installing").status) == ([], HTTPStatus.OK)
+
+
 class TestANewServer:
     @pytest.fixture(scope="class")
     def server(self, shared_mesh):
@@ -63,10 +68,27 @@ class TestANewServer:
 
     def test_no_refusal_harms_its_health_or_an_upgrade_even_after_a_restart(self, server):
         for _ in range(2):
-            assert server.http("GET", SOUP).status == HTTPStatus.UNAUTHORIZED
-            assert (lockouts(server), check_in(server, "installing").status) == ([], HTTPStatus.OK)
+            assert_no_lockout(server)
             server.stop()
             server.start()
+
+
+def test_a_new_server_whose_first_start_failed_was_never_open(mesh):
+    mesh.sandbox.use_default_loopback()
+    server = mesh.join("centre")
+    server.start("--http-tls-certificate=missing.crt", "--http-tls-key=missing.key", wait=False)
+    assert server.process.wait(60) != 0
+    server.start()
+    assert_no_lockout(server)
+
+
+def test_a_server_that_had_chosen_tokens_was_never_open(centre):
+    centre.stop()
+    centre.sandbox.use_default_loopback()
+    for flags in ["--http-loopback=token"], []:
+        centre.start(*flags)
+        assert_no_lockout(centre)
+        centre.stop()
 
 
 class TestAServerThatWasOpen:
@@ -82,6 +104,7 @@ class TestAServerThatWasOpen:
         server.start()
         server.http("GET", "/v1/whoami", headers={"Sec-Fetch-Site": "same-origin"})
         server.http("GET", SOUP, headers={"Via": "1.1 proxy"})
+        server.http("GET", "/wp-login.php")
         assert check_in(server, "installing").status == HTTPStatus.OK
         server.http("GET", SOUP)
         assert "'http.loopback: open' in the fleet file" in check_in(server, "installing").json()["detail"]
@@ -91,5 +114,10 @@ class TestAServerThatWasOpen:
     def test_an_operator_can_confirm_the_refusal(self, server):
         server.stop()
         server.start("--http-loopback=token")
-        assert server.http("GET", SOUP).status == HTTPStatus.UNAUTHORIZED
-        assert (lockouts(server), check_in(server, "installing").status) == ([], HTTPStatus.OK)
+        assert_no_lockout(server)
+
+    def test_it_starts_with_a_corrupt_record_of_the_upgrade(self, server):
+        server.stop()
+        (server.data / "loopback-watch").write_bytes(b"{\0")
+        server.start()
+        assert_no_lockout(server)

@@ -57,7 +57,7 @@ enum OpenAPI {
                 "schemas": .object(schemas),
                 "securitySchemes": ["token": ["type": "http", "scheme": "bearer"]],
             ],
-            // A program on the same host needs no token.
+            // With `http.loopback: open`, a program on the same host needs no token.
             "security": [["token": []], [:]],
         ]
     }
