@@ -26,9 +26,11 @@ struct BackupLog: Sendable {
 
     /// The first call that expects a backup stores the time from which it falls due.
     ///
-    /// Without a `limit`, only the sole server of a central site expects a first backup. Of
-    /// several, the operator may back up any one.
-    func status(among servers: [Certificate]) throws -> BackupStatus {
+    /// Without a `limit`, a central server expects a first backup unless a neighbour has a recent
+    /// one, because the operator may back up any server of the site.
+    ///
+    /// - Parameter backedUp: the servers that report a backup that is not overdue.
+    func status(backedUp: [Certificate]) throws -> BackupStatus {
         let entries: [(name: [UInt8], value: [UInt8])] = try store.localState.all(.backup)
         func time(of event: Event) -> UInt64? {
             entries.first { $0.name == event.name }
@@ -37,7 +39,7 @@ struct BackupLog: Sendable {
         let isCentral: Bool = store.identity.certificate.ticket.isCentral
         let expectsFirst: Bool =
             try limit.map { $0 > 0 }
-            ?? (isCentral && time(of: .completed) == nil && !hasNeighbour(among: servers))
+            ?? (isCentral && time(of: .completed) == nil && !hasNeighbour(among: backedUp))
         if expectsFirst, time(of: .expected) == nil {
             store.attempt("note that backups are expected") { try record(.expected) }
         }

@@ -7,6 +7,7 @@ internal import MeshEngine
 internal import MeshHealth
 internal import MeshMembership
 internal import MeshStore
+internal import MeshTrust
 internal import Synchronization
 
 private final class HealthMonitorState: Sendable {
@@ -99,13 +100,19 @@ package struct HealthMonitor: Sendable {
 
     private var readStored: LastKnown<StoredFacts>.Read {
         { last in
-            try await state.queue.perform {
+            let needsReports: Bool =
+                store.identity.certificate.ticket.isCentral && last.backup?.age == nil
+            let reports: ReportTable? = needsReports ? await engine.snapshot().reports : nil
+            return try await state.queue.perform {
                 var facts = try StoredFacts(store, after: last)
                 facts.connectors.step(in: store, servers: facts.certificates, clock: clock)
+                let backedUp: [Certificate] = facts.certificates.filter {
+                    reports?.all[$0.node]?.report.content.isBackupOverdue == false
+                }
                 // A corrupt record of the last backup must not hide the other facts.
                 facts.backup =
                     store.attempt("read the time of the last backup") {
-                        try backups.status(among: facts.certificates)
+                        try backups.status(backedUp: backedUp)
                     } ?? last.backup
                 if facts.backup?.isOverdue != last.backup?.isOverdue {
                     engine.post(.maintenance(.backupOverdue(facts.backup?.isOverdue)))

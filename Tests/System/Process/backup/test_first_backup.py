@@ -7,7 +7,7 @@ from harness.clock import start_shifted
 from .test_backup_age import overdue
 
 
-def test_a_centre_expects_its_first_backup_unless_its_site_has_another_server(mesh):
+def test_a_centre_expects_its_first_backup_unless_a_neighbour_has_one(mesh):
     centre = mesh.join("centre")
     start_shifted(centre, -60)
     centre.ctl("check")
@@ -17,7 +17,9 @@ def test_a_centre_expects_its_first_backup_unless_its_site_has_another_server(me
     assert overdue(centre) == {"hq/centre"}
     second = mesh.join("second")
     second.start(f"--mesh-seeds={centre.address}")
-    eventually(lambda: not overdue(centre), "the second server to end the issue")
     eventually(lambda: second.ctl("sync", check=False).returncode == 0, "the second server to fill")
+    assert overdue(centre) == {"hq/centre"}
+    second.ctl("backup", "second.tar")
+    eventually(lambda: not overdue(centre), "the second server's backup to end the issue")
     second.ctl("leave")
     eventually(lambda: overdue(centre) == {"hq/centre"}, "the issue to return")
