@@ -9,8 +9,8 @@ struct Leave: AsyncParsableCommand {
         discussion: """
             Refuses writes, waits up to 15 s until a linked server holds all of this server's \
             records, and then stops meshd. The data stays on disk, but meshd will not start on it \
-            again. Content that was published here is not handed over: check 'meshctl content \
-            status' first.
+            again. It asks first if this server keeps discarded records, or content that no other \
+            server is known to have.
 
             A central server of a sharded mesh first waits until the other shards have \
             filled. It then sends its sites to them, and waits for its last records to arrive \
@@ -29,7 +29,13 @@ struct Leave: AsyncParsableCommand {
 
     func run() async throws {
         let client: NodeClient = try connection.client()
-        if !force { try await confirmLossOfDiscards(client) }
+        if !force {
+            let discards: [String] = try await risks(to: "discarded records") {
+                try await keptDiscards(client)
+            }
+            let content: [String] = try await risks(to: "content") { try await soleContent(client) }
+            try Consent.require(discards + content)
+        }
         let view = try await client.leave(force: force)
         Console.report(
             view.heir.map { heir in
@@ -39,22 +45,54 @@ struct Leave: AsyncParsableCommand {
                 ?? "left the mesh without handing over its records")
     }
 
-    /// Asks if this server keeps records discarded by a revocation or fork, as no peer takes them.
-    private func confirmLossOfDiscards(_ client: NodeClient) async throws {
-        let open: [IncidentView]
-        do {
-            open = try await client.incidents(site: nil).incidents
-                .filter { $0.kind == "discarded" && $0.acknowledged == nil }
-        } catch let problem as Problem {
-            return Console.warn("cannot check for discarded records: \(problem.detail)")
+    /// A check that the server refuses is a risk too.
+    private func risks(to subject: String, check: () async throws -> [String]) async throws
+        -> [String]
+    {
+        do { return try await check() } catch let problem as Problem {
+            return ["cannot check for \(subject) that only this server has: \(problem.detail)"]
         }
-        if open.isEmpty { return }
+    }
+
+    /// No peer takes the records that a revocation or fork has discarded.
+    private func keptDiscards(_ client: NodeClient) async throws -> [String] {
+        let open: [IncidentView] = try await client.incidents(site: nil).incidents
+            .filter { $0.kind == "discarded" && $0.acknowledged == nil }
+        if open.isEmpty { return [] }
         let own: StatusView = try await client.status()
         let kept: [String] = open.filter { $0.reporters.contains("\(own.site)/\(own.node)") }.map(
             \.id)
-        if kept.isEmpty { return }
-        try Consent.require([
+        if kept.isEmpty { return [] }
+        return [
             "this server keeps the records of \(kept.joined(separator: ", ")), which 'meshctl incidents export' cannot fetch once it has left; export them first, then run 'meshctl incidents ack'"
-        ])
+        ]
+    }
+
+    private func soleContent(_ client: NodeClient) async throws -> [String] {
+        let channels: [ChannelView] = try await client.content().channels
+        if channels.allSatisfy(\.soleReleases.isEmpty) { return [] }
+        let received: Set<String> = try await receivedReleases(client)
+        return channels.flatMap { channel in
+            channel.soleReleases.compactMap { release -> String? in
+                // A rollback has the files of an earlier release.
+                let first: ReleaseView? = channel.releases.first { $0.manifest == release.manifest }
+                let number = String((first ?? release).release.map { $0 == "." ? "/" : $0 })
+                if received.contains("\(channel.channel)/\(number)") { return nil }
+                return
+                    "no other server is known to have the files of \(channel.channel) \(release.release); check 'meshctl content status' at the centre, or publish them again afterwards"
+            }
+        }
+    }
+
+    /// The keys of the releases that a shop did not publish, for which the centre answers.
+    private func receivedReleases(_ client: NodeClient) async throws -> Set<String> {
+        let own: StatusView = try await client.status()
+        if own.role == "central" { return [] }
+        var keys: Set<String> = []
+        let feed: FeedLines = try await client.changes(namespace: "_content", follow: false)
+        for try await case .change(let record) in feed where record.author != own.id {
+            keys.insert(record.key)
+        }
+        return keys
     }
 }
