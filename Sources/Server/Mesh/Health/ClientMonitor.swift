@@ -96,6 +96,7 @@ package final class ClientMonitor: Sendable {
     ///
     /// - Parameter needsToken: that choice; nil if `http.loopback` is not set.
     package func watchLoopback(chosen needsToken: Bool?) async {
+        // `attempt` reports a failure of the store, so no error is lost here.
         _ = try? await store.readers.perform { [self] in
             store.attempt("keep the time of the upgrade") { try openLoopbackWatch(needsToken) }
         }

@@ -55,8 +55,8 @@ package final class KnownSites: Sendable {
     /// Refuses a write without a site at the centre, unless a till there is likely to have sent it.
     ///
     /// The centre may itself be a shop, whose tills name no site. They use neither the admin socket
-    /// nor a namespace that only the centre writes. They add to a log, or to records that the centre
-    /// has already. `meshctl bridge` means the centre's bridges.
+    /// nor a namespace that only the centre writes. They add to a log, or to records that the
+    /// centre has already. `meshctl bridge` means the centre's bridges.
     package func checkWriteWithoutSite(to namespaces: some Sequence<String>, by access: Access)
         throws
     {
