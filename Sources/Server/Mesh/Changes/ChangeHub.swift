@@ -7,7 +7,6 @@ internal import Synchronization
 
 /// Wakes the consumers of the change feed that a transaction concerns.
 package final class ChangeHub: Sendable {
-    package static let waitersMax = 4096
     /// The interval at which a consumer is woken even if nothing changes.
     package static let heartbeatSeconds = 15
     /// A feed that has been silent for this long sends a heartbeat when it is woken.
@@ -79,16 +78,14 @@ package final class ChangeHub: Sendable {
         let (stream, continuation) = AsyncStream.makeStream(
             of: Void.self, bufferingPolicy: .bufferingNewest(1))
         let id: Int? = state.withLock { state in
-            guard !state.isClosed, state.waiters.count < Self.waitersMax else { return nil }
+            guard !state.isClosed else { return nil }
             state.lastID += 1
             state.waiters[state.lastID] = Waiter(continuation: continuation, interest: interest)
             state.interests.insert(state.lastID, interest)
             return state.lastID
         }
         guard let id else {
-            throw MeshError(
-                .tooManyFeeds,
-                "the node is stopping, or all \(Self.waitersMax) feeds are in use; try again")
+            throw MeshError(.tooManyFeeds, "the node is stopping; try again")
         }
         continuation.onTermination = { _ in
             self.state.withLock { state in

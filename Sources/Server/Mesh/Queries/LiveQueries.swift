@@ -12,7 +12,7 @@ internal import Synchronization
 
 /// Wakes the subscribers of the live queries that a write can affect.
 ///
-/// Subscribers of equal queries share one result. `ChangeHub` limits the number of subscribers.
+/// Subscribers of equal queries share one result.
 final class LiveQueries: IndexObserver {
     /// One client's subscription to a shared result.
     final class Subscriber: Sendable {

@@ -15,6 +15,7 @@ struct APILimits: Sendable {
     /// admin socket. At most half of the process's limit is reserved.
     static let reservedDescriptors = 2560
     static let connectionsMax = 6144
+    static let feedsMax: Int = 4096
     /// One in this many connection slots is for unauthenticated clients.
     static let anonymousDivisor = 4
 
@@ -40,8 +41,8 @@ struct APILimits: Sendable {
             anonymousLimit: anonymous, onEviction: { count(.httpStrangerTurnedAway) })
         bodies = Quota(total: Self.bodyBytes) { count(.httpBodyOverLimit) }
         streamedBodies = Quota(total: Self.streamedBytes) { count(.httpBodyOverLimit) }
-        feeds = Quota(total: ChangeHub.waitersMax) { count(.httpFeedOverLimit) }
-        polls = Quota(total: ChangeHub.waitersMax) { count(.httpFeedOverLimit) }
+        feeds = Quota(total: Self.feedsMax) { count(.httpFeedOverLimit) }
+        polls = Quota(total: Self.feedsMax) { count(.httpFeedOverLimit) }
         rate = RequestRate(setting: requestsPerSecond, clock: clock) { count(.httpRateOverLimit) }
     }
 

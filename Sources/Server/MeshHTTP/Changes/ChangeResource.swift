@@ -106,7 +106,7 @@ extension Quota {
         guard claim.acquire(1) else {
             throw Problem(
                 .tooManyFeeds,
-                "the server allows \(ChangeHub.waitersMax) open feeds, and half of them per client; close some"
+                "the server allows \(APILimits.feedsMax) open feeds, and half of them per client; close some"
             )
         }
         return claim
