@@ -111,7 +111,8 @@ struct NamespaceCommand: AsyncParsableCommand {
 
     static func check(name: String) throws {
         guard Name.isValidNamespace(name), !name.hasPrefix("_") else {
-            throw ValidationError("'\(name)' is not a valid namespace name: use a-z 0-9 _ -")
+            throw ValidationError(
+                "'\(name)' is not a valid namespace name: use up to 63 of a-z 0-9 _ -")
         }
     }
 

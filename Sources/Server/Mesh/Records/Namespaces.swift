@@ -87,7 +87,8 @@ package struct Namespaces: Sendable {
     ) async throws -> (view: NamespaceView, isNew: Bool) {
         guard Name.isValidNamespace(name), !name.hasPrefix("_") else {
             throw MeshError(
-                .badNamespace, "'\(name)' is not a valid namespace name: use a-z 0-9 _ -")
+                .badNamespace,
+                "'\(name)' is not a valid namespace name: use up to 63 of a-z 0-9 _ -")
         }
         let root = store.identity.root
         let document: PolicyDocument
