@@ -6,6 +6,7 @@ import pytest
 from harness import Mesh, Sandbox
 
 from .tooling.node import Node
+from .tooling.till import selling
 
 
 @pytest.fixture
@@ -30,6 +31,13 @@ def server() -> Iterator[Node]:
         node = Node(Mesh(sandbox), "centre")
         node.namespace("menu")
         yield node
+
+
+@pytest.fixture
+def till(server: Node) -> Iterator[None]:
+    """`server` must keep selling, and stay under its cap of memory, throughout the test."""
+    with selling(server):
+        yield
 
 
 @pytest.fixture

@@ -8,8 +8,8 @@ from contextlib import closing
 
 from harness import Mesh, Sandbox, request
 
-from ..queries.test_budgets import MEMORY_KIBIBYTES, PATIENCE_SECONDS, selling
 from ..tooling.node import Node
+from ..tooling.till import MEMORY_KIBIBYTES, PATIENCE_SECONDS, selling
 
 JSON = {"Content-Type": "application/json"}
 

@@ -12,9 +12,9 @@ import pytest
 from harness import eventually, request
 
 from ..access.test_delegation import bearer, create, delegate
-from ..queries.test_budgets import MEMORY_KIBIBYTES, PATIENCE_SECONDS
 from ..records.test_costly_writes import members, patch, put
 from ..tooling.node import refusal
+from ..tooling.till import MEMORY_KIBIBYTES, PATIENCE_SECONDS
 
 WIDE_KEYS = 127
 # Each element takes about a hundred steps.

@@ -4,9 +4,7 @@
 import http.client
 import json
 import random
-import threading
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing
 from urllib.parse import quote
 
 import pytest
@@ -14,9 +12,10 @@ from harness import eventually, request
 from harness.levels import is_soak, seed
 
 from ..tooling.node import problem
+from ..tooling.till import MEMORY_KIBIBYTES, PATIENCE_SECONDS
 
-PATIENCE_SECONDS = 10
-MEMORY_KIBIBYTES = 512 << 10
+pytestmark = pytest.mark.usefixtures("till")
+
 REFUSED = (400, "bad_selector")
 CAUSES = ("exceeded its", "at most", "multiply to more than", "too complex", "too large", "too many")
 COUNT_TO = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {}) "
@@ -173,33 +172,13 @@ def costly_queries(chance):
     yield (f"/v1/records/texts?body=ilike.{quote('*' + '_' * chance.randint(100, 6000) + 'Z')}",)
 
 
-@contextmanager
-def selling(server):
-    till, stop = server.token("till", "menu:w"), threading.Event()
-
-    def sell():
-        statuses = set()
-        while not stop.wait(0.05):
-            statuses.add(request(server.http_port, "PUT", "/v1/records/menu/sale", {}, till, PATIENCE_SECONDS).status)
-        return statuses
-
-    with ThreadPoolExecutor(1) as threads:
-        sales = threads.submit(sell)
-        try:
-            yield
-        finally:
-            stop.set()
-        assert max(sales.result()) < 300
-
-
 @pytest.mark.soak_too
 def test_no_generated_request_escapes_its_budget(server, ask):
     chance = random.Random(seed())
-    with selling(server):
-        for _ in range(15 if is_soak() else 1):
-            for costly in [*costly_statements(chance), *costly_queries(chance)]:
-                response, shown = ask(*costly), str(costly)[:600]
-                if response.status != 200:
-                    assert problem(response) == REFUSED, shown
-                    assert any(cause in response.body.decode() for cause in CAUSES), (response.body, shown)
-                assert server.peak_kibibytes() < MEMORY_KIBIBYTES, shown
+    for _ in range(15 if is_soak() else 1):
+        for costly in [*costly_statements(chance), *costly_queries(chance)]:
+            response, shown = ask(*costly), str(costly)[:600]
+            if response.status != 200:
+                assert problem(response) == REFUSED, shown
+                assert any(cause in response.body.decode() for cause in CAUSES), (response.body, shown)
+            assert server.peak_kibibytes() < MEMORY_KIBIBYTES, shown

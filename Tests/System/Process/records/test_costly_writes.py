@@ -6,18 +6,16 @@ import random
 import time
 from concurrent.futures import ThreadPoolExecutor
 from http import HTTPStatus
-from pathlib import Path
-from threading import Event
 
 import pytest
-from harness import Mesh, Sandbox
 from harness.levels import is_soak, seed
 from harness.server import request
 
 from ..access.test_delegation import bearer, create, delegate
+from ..tooling.till import PATIENCE_SECONDS
 
-SECONDS_MAX = 10
-MEMORY_MAX_KIB = 512 << 10
+pytestmark = pytest.mark.usefixtures("till")
+
 WIDE_KEYS = 260
 LARGE_KEYS = 90
 
@@ -37,7 +35,7 @@ def compact(value):
 def post(server, token, writes, path="/v1/batch"):
     headers = bearer(token) | {"Content-Type": "application/json"}
     body = compact({"namespace": "cards", "writes": writes})
-    return request(server.http_port, "POST", path, body, headers, timeout=SECONDS_MAX)
+    return request(server.http_port, "POST", path, body, headers, timeout=PATIENCE_SECONDS)
 
 
 def put(key, value):
@@ -49,20 +47,15 @@ def patch(key, value):
 
 
 @pytest.fixture(scope="module")
-def shop():
-    with Sandbox() as sandbox:
-        mesh = Mesh(sandbox)
-        server = mesh.join("centre")
-        server.start()
-        mesh.namespace(server, "cards", "fields", "site", "site")
-        mesh.namespace(server, "sales", "register", "site", "site")
-        yield server
+def shop(server):
+    server.namespace("cards", "fields", "site", "site")
+    return server
 
 
 @pytest.fixture(scope="module")
 def staff(shop):
     """A token, once the shop has objects with many fields, with large fields and with deep ones."""
-    token = create([shop], "staff", "cards:w", "sales:w")
+    token = create([shop], "staff", "cards:w")
     wide = [put(f"wide/{number}", members(512)) for number in range(WIDE_KEYS)]
     large = [put(f"large/{number}", nested(1, members(5500))) for number in range(LARGE_KEYS)]
     deep = [put(f"deep/{number}", nested(25, members(5500))) for number in range(10)]
@@ -144,22 +137,7 @@ def costly_batch(chance):
 
 @pytest.mark.soak_too
 def test_generated_batches_are_answered_while_a_till_sells(shop, staff):
-    chance, done = random.Random(seed()), Event()
-
-    def sell():
-        statuses = set()
-        while not statuses or not done.wait(0.05):
-            sale = request(shop.http_port, "PUT", "/v1/records/sales/1", {}, bearer(staff), timeout=SECONDS_MAX)
-            statuses.add(sale.status)
-        return statuses
-
-    with ThreadPoolExecutor(1) as pool:
-        till = pool.submit(sell)
-        try:
-            for number in range(400 if is_soak() else 30):
-                response = post(shop, staff, costly_batch(chance))
-                assert response.status == HTTPStatus.OK or response.json()["code"] == "limit", (number, response.body)
-        finally:
-            done.set()
-        assert till.result() <= {HTTPStatus.OK, HTTPStatus.CREATED}
-    assert int(Path(f"/proc/{shop.process.pid}/status").read_text().split("VmHWM:")[1].split()[0]) < MEMORY_MAX_KIB
+    chance = random.Random(seed())
+    for number in range(400 if is_soak() else 30):
+        response = post(shop, staff, costly_batch(chance))
+        assert response.status == HTTPStatus.OK or response.json()["code"] == "limit", (number, response.body)
