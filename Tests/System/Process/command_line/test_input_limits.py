@@ -5,6 +5,7 @@ import os
 
 import pytest
 from harness import ExitCode
+from harness.authority import PublicAuthority
 
 from ..tooling.till import MEMORY_KIBIBYTES, PATIENCE_SECONDS
 
@@ -101,6 +102,12 @@ def test_a_huge_package_is_refused(server, meshctl):
     server.sandbox.run("/usr/bin/dpkg-deb", "--build", "package")
     os.truncate(server.sandbox.path / "package.deb", (1 << 30) + 1)
     assert_refused(meshctl("upgrade", "publish", "package.deb"), "larger than 1.0 GiB")
+
+
+def test_the_key_of_a_public_certificate_is_limited(server, meshctl):
+    lineage = PublicAuthority(server.sandbox).issue("shop.example")
+    lineage.key.write_bytes(lineage.key.read_bytes().ljust((16 << 10) + 1, b"\n"))
+    assert_refused(meshctl("site", "public-certificate", "hq", *lineage.flags), "the limit is 16384")
 
 
 def repeated(value, count):
