@@ -73,7 +73,7 @@ def test_the_path_of_a_data_directory_leaves_room_for_the_socket(server):
     longest.start()
     assert longest.admin("GET", "/livez").status == 200
     longest.stop()
-    longest.data = longest.data.rename(str(longest.data).ljust(97, "p"))
+    longest.data = longest.data.rename(str(longest.data).ljust(93, "p"))
     refused = server.sandbox.run("meshd", *longest.flags, check=False, timeout=PATIENCE_SECONDS)
     assert_refused(refused, "bytes, because the admin socket")
 

@@ -8,8 +8,8 @@ import MeshReplication
 enum DataGroup: SettingGroup {
     static let defaultPath: String = "/var/lib/mesh"
     private static let socketName: String = "/admin.sock"
-    /// The admin socket's path must fit `sockaddr_un`.
-    private static let pathBytesMax: Int = 107 - socketName.utf8.count
+    /// The admin socket's path must fit the 103 bytes that NIO allows.
+    private static let pathBytesMax: Int = 103 - socketName.utf8.count
 
     static let settings: [Setting] = [
         .text(
