@@ -31,7 +31,7 @@ extension SystemFile {
 
     /// Refuses an input that is too large to keep in memory, such as an endless pipe.
     func readWhole(atMost limit: Int = SystemFile.wholeBytesMax) throws -> [UInt8] {
-        let tooLarge: Failure = Failure("\(name) is larger than \(Console.size(limit))")
+        let tooLarge = Failure("\(name) is larger than \(Console.size(limit))")
         // A file is refused without being read. A pipe cannot be read at an offset.
         if (try? read(upTo: 1, at: limit))?.isEmpty == false { throw tooLarge }
         let bytes: [UInt8] = try read(upTo: limit)
