@@ -4,7 +4,7 @@
 import json
 
 import pytest
-from harness import ExitCode
+from harness import ExitCode, settle
 
 from ..access.test_token_changes import bearer
 from ..fleet_file.test_fleet_file import fleet
@@ -71,9 +71,14 @@ class TestATokenThatLeavesTheFile:
         fleet(centre, "apply", file(tokens=TILL))
         assert self.status(centre, till) == 200
 
-    def test_both_secrets_of_an_unfinished_rotation_return(self, centre, till):
+    def test_both_secrets_return_if_unlinked_servers_gave_the_name_twice(self, mesh, centre, till):
+        other = mesh.join("other")
+        other.start()
         second = {"name": "till", "allow": TILL["till"]["allow"]}
-        new = bearer(centre.admin("POST", "/v1/tokens", second).json()["secret"])
+        new = bearer(other.admin("POST", "/v1/tokens", second).json()["secret"])
+        other.stop()
+        other.start("--mesh-seeds", centre.address)
+        settle(centre, other)
         for text, status in ((file(), 401), (file(tokens=TILL), 200)):
             fleet(centre, "apply", text, "--yes")
             assert self.status(centre, till) == self.status(centre, new) == status
