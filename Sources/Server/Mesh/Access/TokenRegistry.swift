@@ -4,6 +4,7 @@ package import MeshAPI
 internal import MeshCore
 internal import MeshCrypto
 package import MeshReplication
+internal import MeshRules
 internal import MeshStore
 internal import MeshTrust
 
@@ -97,6 +98,7 @@ package struct TokenRegistry: Sendable {
         }
         let grants: [AppGrant] = try Self.grants(wanted.allow)
         let expires: UInt64 = wanted.expiresMs ?? 0
+        try checkUnit(of: expires)
         var created: TokenView = wanted
         created.allow = grants.map(\.text)
         if let text = wanted.hash {
@@ -123,6 +125,7 @@ package struct TokenRegistry: Sendable {
             }
             changes.append(.expiry(TokenAmendment.suspension))
         } else if let expiry = change.expiresMs {
+            try checkUnit(of: expiry)
             // Otherwise an administrator's slow clock could end the tokens of the whole fleet.
             guard expiry == 0 || expiry > store.nowMs else {
                 throw MeshError(.badToken, "the new expiry is in the past; check your clock")
@@ -143,7 +146,27 @@ package struct TokenRegistry: Sendable {
                 .badToken, "a token needs 1 to \(AppToken.grantsMax) valid grants, such as orders:w"
             )
         }
+        // `meshctl` makes the same check on a fleet file, for which there may be no server yet.
+        let rights: [String] = ["_delegate", "_leases", "_operator", NamespacePolicy.sqlGrant]
+        for name in grants.filter(\.isBuiltIn).map(\.namespace)
+        where !rights.contains(name) && SystemNamespaces.policy(of: name) == nil {
+            throw MeshError(
+                .badToken,
+                "there is no permission '\(name)'; use a namespace, _content, _mesh, _statements, \(rights.joined(separator: ", "))"
+            )
+        }
         return grants
+    }
+
+    /// Refuses a duration, and a time in seconds, microseconds or nanoseconds.
+    private func checkUnit(of expiry: UInt64) throws {
+        let digits: Int = String(expiry).count
+        let isTooSmall: Bool = expiry != 0 && digits <= 11 && expiry < store.nowMs
+        // Larger numbers, such as the largest integer of a language, may stand for "never".
+        let isTooLarge: Bool = [16, 19].contains(digits) && String(expiry) < "5"
+        guard isTooSmall || isTooLarge else { return }
+        throw MeshError(
+            .badToken, "expires_ms must be a time in milliseconds since 1970, not \(expiry)")
     }
 
     private static func unknown(_ name: String) -> MeshError {
