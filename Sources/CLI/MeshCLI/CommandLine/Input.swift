@@ -12,6 +12,11 @@ enum Input {
         return Array(value.utf8)
     }
 
+    /// A program that fails in a pipe usually writes nothing.
+    static func risks(ofPiped bytes: [UInt8], for key: String) -> [String] {
+        bytes.isEmpty ? ["the input is empty, so '\(key)' will have an empty value"] : []
+    }
+
     /// The default media type. JSON is detected, because only JSON values are shown by field.
     static func mediaType(of bytes: [UInt8]) -> String {
         let first = bytes.first { !" \t\r\n".utf8.contains($0) }

@@ -27,6 +27,14 @@ struct ChannelSchedule {
 
     func isFuture(_ release: ReleaseView) -> Bool { release.time > now }
 
+    /// A time that is long past is probably mistyped. A day allows for late jobs and time zones.
+    func risks(ofTime time: String) -> [String] {
+        guard !time.isEmpty, let date = try? Date("\(now):00Z", strategy: .iso8601),
+            time < String(date.addingTimeInterval(-86_400).formatted(.iso8601).prefix(16))
+        else { return [] }
+        return ["\(time) is over a day ago, so this release takes the live one's place at once"]
+    }
+
     /// Returns a newer release that covers the same sites and is due no later than `release`.
     /// Servers activate the newest release that is due, so they then skip `release`.
     func replacement(of release: ReleaseView) -> ReleaseView? {

@@ -9,8 +9,8 @@ struct Leave: AsyncParsableCommand {
         discussion: """
             Refuses writes, waits up to 15 s until a linked server holds all of this server's \
             records, and then stops meshd. The data stays on disk, but meshd will not start on it \
-            again. It asks first if this server keeps discarded records, or content that no other \
-            server is known to have.
+            again. It asks first if this is a shop's only running server, or if it keeps \
+            discarded records, or content that no other server is known to have.
 
             A central server of a sharded mesh first waits until the other shards have \
             filled. It then sends its sites to them, and waits for its last records to arrive \
@@ -34,7 +34,8 @@ struct Leave: AsyncParsableCommand {
                 try await keptDiscards(client)
             }
             let content: [String] = try await risks(to: "content") { try await soleContent(client) }
-            try Consent.require(discards + content)
+            let site: [String] = try await risks(to: "a site") { try await soleSite(client) }
+            try Consent.require(discards + content + site)
         }
         let view = try await client.leave(force: force)
         Console.report(
@@ -52,6 +53,15 @@ struct Leave: AsyncParsableCommand {
         do { return try await check() } catch let problem as Problem {
             return ["cannot check for \(subject) that only this server has: \(problem.detail)"]
         }
+    }
+
+    /// A central server is exempt, because the last one of a retired shard is meant to leave.
+    private func soleSite(_ client: NodeClient) async throws -> [String] {
+        let own: StatusView = try await client.status()
+        if own.role == "central" { return [] }
+        let peers: [PeerView] = try await client.peers().peers
+        if peers.contains(where: { $0.site == own.site && $0.state == .alive }) { return [] }
+        return ["this is the only running server of \(own.site), whose clients will have none"]
     }
 
     /// No peer takes the records that a revocation or fork has discarded.

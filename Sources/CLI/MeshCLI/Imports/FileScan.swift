@@ -11,6 +11,7 @@ struct FileScan {
 
     private(set) var rowCount: Int = 0
     private(set) var samples: [ImportRecord] = []
+    private(set) var fieldLoss: FieldLoss = FieldLoss()
     private(set) var keys: KeyCount = KeyCount()
     /// The counted rows, if they could all be kept.
     private(set) var cache: RecordCache? = RecordCache()
@@ -26,6 +27,7 @@ struct FileScan {
             if cache?.append(record) == false { cache = nil }
             if samples.count < Self.sampleCount { samples.append(record) }
             rowCount += 1
+            fieldLoss.consider(record, number: rowCount)
             if rowCount.isMultiple(of: 1000) { progress(rowCount) }
         }
     }

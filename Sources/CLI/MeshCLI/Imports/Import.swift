@@ -97,7 +97,11 @@ struct Import: AsyncParsableCommand {
             let scan: FileScan = try scan(source, limits: limits, policy: policy)
             report(skippedCount: source.records.skippedCount)
             let repeats: KeyCount.Repeats = try checkRepeats(in: scan, merge: policy?.merge)
-            try Consent.require(input.risks.map { name($0) } + risks(of: repeats), isDryRun: dryRun)
+            var losses: [String] = input.risks
+            if obstacle == nil, policy?.merge != "log" {
+                losses += try await scan.fieldLoss.risks(in: namespace, of: site.name, at: client)
+            }
+            try Consent.require(losses.map { name($0) } + risks(of: repeats), isDryRun: dryRun)
             if obstacle == nil {
                 try await send(source, scan, repeats: repeats, client: client, merge: policy?.merge)
             }

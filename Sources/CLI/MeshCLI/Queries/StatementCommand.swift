@@ -40,7 +40,15 @@ struct StatementCommand: AsyncParsableCommand {
         func run() async throws {
             let client: NodeClient = try connection.client()
             let declared = FleetFile.Statement(sql: statement, parameters: parameters)
-            try await FleetReview.report(at: client) { try $0.warnings(about: declared) }
+            // The review reports it if the caller may not list statements.
+            let old: FleetFile.Statement? = try? await client.quiet.statements().statements
+                .first { $0.name == name }
+                .map { FleetFile.Statement(sql: $0.sql, parameters: $0.parameters) }
+            try await FleetReview.report(at: client) { review in
+                let risks: [String] = review.risks(replacing: old, with: declared, named: name)
+                try Consent.require(risks)
+                return risks.isEmpty ? try review.warnings(about: declared) : []
+            }
             try await client.define(
                 StatementView(name: name, sql: statement, parameters: parameters))
         }

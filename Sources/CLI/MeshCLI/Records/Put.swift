@@ -41,6 +41,7 @@ struct Put: AsyncParsableCommand {
         options.ttl = ttl
         options.series = series
         let bytes = try Input.bytes(value)
+        if value != "" { try Consent.require(Input.risks(ofPiped: bytes, for: target.key)) }
         let response = try await connection.client().put(
             target.namespace, target.key, body: bytes,
             contentType: type ?? Input.mediaType(of: bytes), options: options)

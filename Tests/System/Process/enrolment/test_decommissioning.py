@@ -64,7 +64,7 @@ def test_an_unknown_server_cannot_be_replaced(centre):
 def test_a_server_that_left_stays_gone_after_restarts(sandbox, centre):
     till = centre.add("till", "s1")
     centre.wait_for_states("till", "alive")
-    assert "centre holds all records" in till.ctl("leave").stderr
+    assert "centre holds all records" in till.ctl("leave", "--yes").stderr
     centre.wait_for_states("till", "left")
     assert till.process.wait(60) == ExitCode.SUCCESS
     assert "this server has left the mesh" in sandbox.run("meshd", *till.flags, check=False).stderr
@@ -80,7 +80,7 @@ def test_closing_a_site_succeeds_after_all_its_servers_left(centre):
     sites = {"s1": {"servers": ["till", "spare"]}}
     (centre.sandbox.path / "fleet.yaml").write_text(json.dumps({"sites": sites, "seeds": [centre.address]}))
     centre.ctl("fleet", "apply", "--keys=keys", "--confirm=test")
-    till.ctl("leave")
+    till.ctl("leave", "--yes")
     centre.wait_for_states("till", "left")
     rows = json.loads(centre.attempt("fleet", "status", "-o", "json").stdout)["servers"]
     reasons = {row["node"]: row.get("reason") for row in rows}
@@ -134,6 +134,7 @@ def test_a_running_shop_stays_open_while_one_server_is_off(centre, one):
 
 
 def test_a_site_is_vacant_if_its_last_server_is_revoked_after_another_left(centre, one, two):
+    one.wait_for_states("two", "alive")
     one.ctl("leave")
     centre.wait_for_states("one", "left")
     assert revoke(centre, "s1/two", "--confirm=two").returncode == ExitCode.SUCCESS

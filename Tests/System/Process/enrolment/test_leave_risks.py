@@ -14,7 +14,8 @@ def test_a_shop_asks_only_about_content_that_was_published_at_it(centre):
     shop.publish({"page": b"own"}, channel="own")
     risks = refusal(shop.attempt("leave"))
     assert "the files of own 1." in risks
-    assert risks.count("risk: ") == 1
+    assert "only running server" in risks
+    assert risks.count("risk: ") == 2
     assert "left the mesh" in shop.ctl("leave", "--yes").stderr
 
 

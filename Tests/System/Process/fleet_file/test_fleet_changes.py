@@ -131,7 +131,7 @@ class Groups(Fleet):
         self.serves(shop, b"summer")
         self.assert_no_protocol_errors(self.centre, shop, other)
         self.assertNotIn("s2", self.centre.ctl("content", "status", "board", check=False).stdout)
-        other.ctl("leave")
+        other.ctl("leave", "--yes")
 
     def assert_hidden(self, server):
         for route in ("records/offers/first", "records/offers", "changes?namespace=offers", "indexes/offers"):

@@ -336,7 +336,8 @@ class ImportWrites(ImportCase):
             run_import(name, save("sku,price\n" + "".join(f"{n},{price}\n" for n in range(400))), "--batch=20", *flags)
             return responses() - before
 
-        inserts = requests(1)
+        # Later imports also find one stored record, whose fields they compare.
+        inserts = requests(1) + 1
         self.assertEqual(requests(1), inserts)
         # Four batches are under way before the first response is read.
         self.assertEqual(requests(2), inserts + 16)

@@ -119,7 +119,7 @@ class OneFleet(unittest.TestCase):
             shop = self.join(site, "a", seed)
             self.order(shop, "new")
             eventually(lambda shop=shop: linked_centres(shop) == {"p2"}, "the shop to be linked with p2 only")
-            shop.ctl("leave")
+            shop.ctl("leave", "--yes")
             self.assertNotIn(f"orders@site/{site}", self.p1.http("GET", "/v1/status").body.decode())
 
     def test_a_dry_run_is_checked_by_the_server_that_would_write(self):

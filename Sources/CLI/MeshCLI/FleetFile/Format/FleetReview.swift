@@ -100,6 +100,18 @@ struct FleetReview {
         }
     }
 
+    /// The risk of replacing a statement that works now with one that will fail.
+    func risks(
+        replacing old: FleetFile.Statement?, with new: FleetFile.Statement, named name: String
+    ) -> [String] {
+        guard let old, (try? FleetReview(indexes: indexes).warnings(about: old)) == [] else {
+            return []
+        }
+        return ((try? warnings(about: new)) ?? []).map {
+            "clients lose the working statement \(name), because \($0)"
+        }
+    }
+
     func warnings(about grant: FleetFile.TokenGrant) throws -> [String] {
         try TokenTerms.check(grant.allow)
         let sites: [FleetFile.Site] = file.sites(of: grant).compactMap { file.sites[$0] }

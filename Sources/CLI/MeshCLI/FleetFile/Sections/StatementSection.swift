@@ -2,15 +2,18 @@
 
 import MeshAPI
 import MeshClient
+import MeshQuery
 
 /// The saved SQL statements.
 struct StatementSection: FleetSection {
     private let client: NodeClient
     private let statements: [String: FleetFile.Statement]
+    private let indexes: [String: IndexDefinition]
 
     init?(observing mesh: ManagedMesh) async throws {
         guard let client = mesh.client else { return nil }
         self.client = client
+        indexes = try await client.indexDefinitions()
         statements = try await client.statements().statements.reduce(into: [:]) {
             $0[$1.name] = FleetFile.Statement(sql: $1.sql, parameters: $1.parameters)
         }
@@ -22,7 +25,9 @@ struct StatementSection: FleetSection {
         let definitions: [FleetStep] = file.statements.sortedByKey.compactMap { name, new in
             let old: FleetFile.Statement? = statements[name]
             if old?.sql == new.sql, old?.parameters == new.parameters { return nil }
-            return FleetStep(old == nil ? .add : .change, ["statement \(name)"]) {
+            let risks: [String] = FleetReview(file: file, indexes: indexes)
+                .risks(replacing: old, with: new, named: name)
+            return FleetStep(old == nil ? .add : .change, ["statement \(name)"], risks: risks) {
                 try await client.define(
                     StatementView(name: name, sql: new.sql, parameters: new.parameters))
             }
