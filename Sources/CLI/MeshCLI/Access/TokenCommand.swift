@@ -62,6 +62,7 @@ struct TokenCommand: AsyncParsableCommand {
             // This request comes first, so that an unreachable server leaves no file behind.
             let grant = FleetFile.TokenGrant(sites: [], allow: allow)
             try await FleetReview.report(at: client) { try $0.warnings(about: grant) }
+            try Consent.require(DraftFile.risks(ofReplacing: out, with: .token))
             let file = SecretFile(out)
             DirectoryLocks.acquire(file.folder)
             if try file.staged() != nil {

@@ -52,8 +52,7 @@ struct BackupCommand: AsyncParsableCommand {
             try stream.synchronizeUnlessPipe()
             Console.report("backed up \(try verifier.finish()), \(encryption.description)")
         } else {
-            let draft = try DraftFile(replacing: file)
-            try Consent.require(risks())
+            let draft: DraftFile = try await openDraft(for: client)
             try await download(from: client, through: &encryption) { try draft.write($1) }
             let summary = try BackupInput(draft.reopen(), key: encryption.key).read()
             try draft.commit()
@@ -75,12 +74,20 @@ struct BackupCommand: AsyncParsableCommand {
         return BackupEncryption(hostKey: await HostKey(connection)?.readOrCreate()?.publicKey.id)
     }
 
-    private func risks() -> [String] {
-        var status = stat()
-        guard stat(file, &status) == 0, status.st_size > 0, !BackupInput.isBackup(at: file) else {
-            return []
+    /// Only a backup of the same server is replaced without consent.
+    private func openDraft(for client: NodeClient) async throws -> DraftFile {
+        guard let old = Secret.find(at: file) else {
+            var status = stat()
+            let isEmpty: Bool = stat(file, &status) != 0 || status.st_size == 0
+            let risk: String = "\(file) is not a backup, and what it holds will be lost"
+            return try DraftFile(replacing: file, risks: isEmpty ? [] : [risk])
         }
-        return ["\(file) is not a backup, and what it holds will be lost"]
+        if old == .lockedBackup, encrypt || passphraseFile != nil {
+            return try DraftFile(replacing: file, with: old)
+        }
+        let own: StatusView = try await client.status()
+        return try DraftFile(
+            replacing: file, with: .backup(of: "\(own.site)/\(own.node)", mesh: own.meshId))
     }
 
     /// - Parameter receive: gets each piece of the archive, and the bytes to store for it.

@@ -23,9 +23,18 @@ struct BackupInput {
     private var isEncrypted: Bool { head.starts(with: BackupCipher.family) }
 
     /// Whether a file starts as a backup of any release does.
-    static func isBackup(at path: String) -> Bool {
-        let start: [UInt8] = (try? SystemFile(path).read(upTo: BackupCipher.family.count)) ?? []
-        return start == BackupCipher.family || start.starts(with: BackupManifest.path.utf8)
+    static func isBackup(startingWith head: [UInt8]) -> Bool {
+        head.starts(with: BackupCipher.family) || head.starts(with: BackupManifest.path.utf8)
+    }
+
+    /// Whose backup a file claims to be, by its seal or its manifest; nil if these are damaged.
+    static func origin(of file: SystemFile, head: [UInt8]) -> Secret? {
+        if let seal = try? BackupInput(file).seal {
+            return .backup(of: String(seal.label.prefix { $0 != " " }), mesh: "\(seal.meshID)")
+        }
+        var verifier = BackupVerifier(name: file.name)
+        _ = try? verifier.consume(head)
+        return (try? verifier.decodedManifest()).map { .backup(of: $0.server, mesh: $0.meshId) }
     }
 
     /// - Parameter key: the key of an encrypted input. Without it, call `unlock`.

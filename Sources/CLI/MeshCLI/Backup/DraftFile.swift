@@ -66,9 +66,13 @@ final class DraftFile {
         try draft.commit()
     }
 
-    init(replacing target: String, mode: mode_t = 0o600) throws {
+    /// Requires consent to `risks`, and to losing a secret that `successor` does not supersede.
+    init(
+        replacing target: String, mode: mode_t = 0o600, with successor: Secret? = nil,
+        risks: [String] = []
+    ) throws {
         path = URL(filePath: target).resolvingSymlinksInPath().path
-        try Self.protectServerFile(at: path)
+        try Consent.require(Self.risks(ofReplacing: target, with: successor) + risks)
         temporary = "\(path).\(getpid()).partial"
         // Prefer an unnamed file, which the kernel removes even if this process is killed.
         var descriptor: CInt = -1
@@ -83,13 +87,17 @@ final class DraftFile {
         file = SystemFile(owning: descriptor, name: target)
     }
 
-    /// In a running server's directory, only an earlier backup may be replaced.
-    private static func protectServerFile(at path: String) throws {
-        guard ServerClaim.exists(on: DataDirectory.folder(of: path)), access(path, F_OK) == 0
-        else { return }
-        guard BackupInput.isBackup(at: path) else {
+    /// Every output file that the operator names passes this check. Even consent does not replace
+    /// a file of a running server.
+    static func risks(ofReplacing path: String, with successor: Secret? = nil) throws -> [String] {
+        guard access(path, F_OK) == 0 else { return [] }
+        let old: Secret? = Secret.find(at: path)
+        if old != nil, old == successor { return [] }
+        let resolved: String = URL(filePath: path).resolvingSymlinksInPath().path
+        guard !ServerClaim.exists(on: DataDirectory.folder(of: resolved)) else {
             throw Failure("\(path) belongs to a running server; choose another name")
         }
+        return old.map { ["\(path) holds \($0), which will be lost"] } ?? []
     }
 
     deinit { if isNamed { unlink(temporary) } }

@@ -12,6 +12,7 @@ struct FolderSnapshot {
         let stamp: FileStamp
         let size: UInt64
         let isExecutable: Bool
+        let isPrivate: Bool
         /// The change time, which also moves when a copy preserves the modification time.
         let changed: Double
 
@@ -20,6 +21,7 @@ struct FolderSnapshot {
             stamp = FileStamp(status)
             size = UInt64(clamping: status.st_size)
             isExecutable = status.st_mode & S_IXUSR != 0
+            isPrivate = status.st_mode & S_IROTH == 0
             changed = Double(status.st_ctim.tv_sec) + Double(status.st_ctim.tv_nsec) / 1e9
         }
 

@@ -27,11 +27,12 @@ struct Publish: KeyedCommand {
             --hold time, so an unknown site or group gets a warning.
 
             A new release cancels those that are scheduled for the same or a later time, unless \
-            you give --keep-scheduled. That needs consent, and so does a release without content.
+            you give --keep-scheduled. That needs consent, and so does a release without \
+            content, or with a private key, token, ticket or backup.
 
             Examples:
               meshctl content publish signage ./signage --message "autumn menu"
-              meshctl content publish signage ./christmas --activate-at 2026-12-24T06:00
+              meshctl content publish signage ./christmas --activate-at 2036-12-24T06:00
               meshctl content publish signage ./signage --stage site:s1 --stage 10% --hold 5m
             """)
 
@@ -110,7 +111,9 @@ struct Publish: KeyedCommand {
             $0.time == activateAt || ($0.audience == "\(audience)" && $0.manifest == "\(manifest)")
         }
         rollout.show()
-        try Consent.require(risks(of: source.manifest) + plan.risks, isDryRun: dryRun)
+        try Consent.require(
+            risks(of: source) + schedule.risks(ofTime: activateAt) + plan.risks,
+            isDryRun: dryRun)
         let delegation = try delegation(keyDirectory, latest)
         let number = try keyDirectory.nextRelease(
             of: channel, delegation, after: latest?.release.number, persists: !dryRun)
@@ -161,9 +164,14 @@ struct Publish: KeyedCommand {
         Console.report("unchanged: \(name) already has these files\(advice)")
     }
 
-    private func risks(of manifest: Manifest) -> [String] {
-        guard manifest.byteCount == 0, !allowEmpty else { return [] }
-        let state = manifest.files.isEmpty ? "has no files" : "has only empty files"
+    private func risks(of source: ContentFolder) -> [String] {
+        guard source.manifest.byteCount == 0, !allowEmpty else {
+            let likely: [FolderSnapshot.File] = source.snapshot.files.filter {
+                Secret.isLikely(at: $0.path, isPrivate: $0.isPrivate)
+            }
+            return Secret.risks(ofSending: likely.map { "\(folder)/\($0.path)" }, to: channel)
+        }
+        let state = source.manifest.files.isEmpty ? "has no files" : "has only empty files"
         return ["\(folder) \(state), so '\(channel)' will serve no content"]
     }
 

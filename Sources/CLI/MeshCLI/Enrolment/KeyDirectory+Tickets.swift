@@ -10,15 +10,18 @@ import MeshTrust
 extension KeyDirectory {
     /// Issues a ticket and writes it to a file. A later ticket for the same name supersedes it.
     ///
-    /// - Parameter asks: whether to require consent if the name already has a ticket.
+    /// - Parameter asks: whether to require consent if the name already has a ticket, or the
+    ///   file holds another secret.
     func makeTicket(
         _ order: TicketOrder, to out: String, asks: Bool = false, fleet: FleetState = FleetState()
     ) throws {
         let earlier = try issuedTickets().last { $0.site == order.site && $0.node == order.node }
-        if let earlier, asks {
-            try Consent.require([
-                "a ticket for \(earlier.server) was already issued (\(Console.date(earlier.created))); the host that joins with the new one replaces any server of that name"
-            ])
+        if asks {
+            let repeated: String? = earlier.map {
+                "a ticket for \($0.server) was already issued (\(Console.date($0.created))); the host that joins with the new one replaces any server of that name"
+            }
+            let lost = try DraftFile.risks(ofReplacing: out, with: .ticket(for: order.server))
+            try Consent.require([repeated].compactMap(\.self) + lost)
         }
         let flag: String = try channels().contains(UpgradeGate.channel) ? "--upgrades " : ""
         _ = try makeTickets([order], to: [SecretFile(out)], fleet: fleet)

@@ -64,7 +64,8 @@ struct Replace: KeyedCommand {
         _ = try SeedsCommand.addresses(seed)
         // The old ticket's details may come from the connected server, so they were shown.
         try consent.require(
-            ["the host that joins with this ticket takes the place of \(known.fullName)"],
+            ["the host that joins with this ticket takes the place of \(known.fullName)"]
+                + DraftFile.risks(ofReplacing: out, with: .ticket(for: order.server)),
             naming: known.node)
         try SigningClock(.ticket, in: folder).advance(to: IssuedTicket(known).created)
         try folder.makeTicket(order, to: out, fleet: fleet)

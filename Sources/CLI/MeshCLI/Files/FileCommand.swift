@@ -48,6 +48,7 @@ struct FileCommand: ParsableCommand {
             let mediaType: String = type ?? FileMediaType.of(path) ?? "application/octet-stream"
             let input: SystemFile = path == "-" ? .standardInput : try SystemFile(path)
             if path != "-", DraftFile.isRegularOrAbsent(path) {
+                try Consent.require(Secret.risks(ofSending: [path], to: target.namespace))
                 return try await connection.client().files.put(
                     target.namespace, target.key, from: path, contentType: mediaType,
                     options: options)
@@ -56,6 +57,7 @@ struct FileCommand: ParsableCommand {
             guard bytes.count <= FileHead.sizeMax else {
                 throw Failure("\(input.name) is larger than 64 MiB, the limit for a file")
             }
+            try Consent.require(Input.risks(ofPiped: bytes, for: target.key))
             return try await connection.client().files.put(
                 target.namespace, target.key, body: bytes, contentType: mediaType, options: options)
         }

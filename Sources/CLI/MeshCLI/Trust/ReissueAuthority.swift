@@ -31,12 +31,14 @@ struct ReissueAuthority: ParsableCommand {
         let folder: KeyDirectory = try keys.folder()
         let pem: [UInt8] = try TLSAuthority.reissue(
             in: folder, adding: try NameSet(checking: permit))
+        var risks: [String] = try DraftFile.risks(ofReplacing: out)
         if try TLSAuthority.constraints(in: folder) == nil {
             let domains: [String] = try X509Certificate(pem: pem).profile.names.entries
-            try Consent.require([
+            risks.append(
                 "devices with the new certificate will reject every name outside \(domains.joined(separator: " ")); add others with --permit"
-            ])
+            )
         }
+        try Consent.require(risks)
         try DataDirectory.write(pem, to: out, mode: 0o644)
         Console.report(
             "wrote \(out); once every device trusts it, copy it to \(folder.path)/tls.crt and run 'meshctl fleet apply'"

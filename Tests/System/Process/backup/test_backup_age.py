@@ -54,7 +54,7 @@ class BackupAge(unittest.TestCase):
         # The centre's backup is dated in the future.
         for server, hours in ((centre, 9000), (once, -60)):
             start_shifted(server, hours)
-            server.ctl("backup", "backup.tar")
+            server.ctl("backup", f"{server.name}.tar")
             server.stop()
         start_shifted(never, -25, "--backup-max-age=24")
         self.assertEqual(overdue(never, "status"), set())
