@@ -24,6 +24,17 @@ package enum SystemNamespaces {
         }
     }
 
+    /// Objects to a grant for a reserved name that means nothing, and can never be a namespace.
+    package static func objection(to grants: [AppGrant]) -> String? {
+        let rights: [String] = ["_delegate", "_leases", "_operator", NamespacePolicy.sqlGrant]
+        let unknown: String? = grants.map(\.namespace).first {
+            $0.hasPrefix("_") && !rights.contains($0) && policy(of: $0) == nil
+        }
+        return unknown.map {
+            "there is no permission '\($0)'; use a namespace, _content, _mesh, _statements, \(rights.joined(separator: ", "))"
+        }
+    }
+
     /// The key that stores a namespace's policies; nil for a system namespace.
     package static func policyKey(of namespace: String) -> KeyName? {
         guard policy(of: namespace) == nil,

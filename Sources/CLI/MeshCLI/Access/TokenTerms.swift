@@ -27,15 +27,9 @@ struct TokenTerms: Hashable {
         self.init(allow: token.allow, days: days)
     }
 
-    /// Refuses a grant for a reserved name that means nothing, and can never be a namespace.
     static func check(_ allow: [String]) throws {
-        let rights: [String] = ["_delegate", "_leases", "_operator", NamespacePolicy.sqlGrant]
-        for name in allow.compactMap({ AppGrant($0)?.namespace })
-        where name.hasPrefix("_") && !rights.contains(name) {
-            guard SystemNamespaces.policy(of: name) == nil else { continue }
-            throw Failure(
-                "there is no permission '\(name)'; use a namespace, _content, _mesh, _statements, \(rights.joined(separator: ", "))"
-            )
+        if let objection = SystemNamespaces.objection(to: allow.compactMap { AppGrant($0) }) {
+            throw Failure(objection)
         }
     }
 

@@ -146,14 +146,8 @@ package struct TokenRegistry: Sendable {
                 .badToken, "a token needs 1 to \(AppToken.grantsMax) valid grants, such as orders:w"
             )
         }
-        // `meshctl` makes the same check on a fleet file, for which there may be no server yet.
-        let rights: [String] = ["_delegate", "_leases", "_operator", NamespacePolicy.sqlGrant]
-        for name in grants.filter(\.isBuiltIn).map(\.namespace)
-        where !rights.contains(name) && SystemNamespaces.policy(of: name) == nil {
-            throw MeshError(
-                .badToken,
-                "there is no permission '\(name)'; use a namespace, _content, _mesh, _statements, \(rights.joined(separator: ", "))"
-            )
+        if let objection = SystemNamespaces.objection(to: grants) {
+            throw MeshError(.badToken, objection)
         }
         return grants
     }
