@@ -32,7 +32,8 @@ def start_shop(bed, centre, name, site):
 
 
 def install(centre, lineage, *flags):
-    return centre.ctl("site", "public-certificate", "rex", *lineage.flags, *flags)
+    """The sandbox's environment makes meshctl trust the public authority."""
+    return Server.ctl(centre, "site", "public-certificate", "rex", *lineage.flags, *flags, check=False)
 
 
 def link_key(server):

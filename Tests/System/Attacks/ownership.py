@@ -5,7 +5,7 @@ from .bed import expect
 from .delegation import ISSUE, create, send
 
 PATCH = {"Content-Type": "application/merge-patch+json"}
-FORBIDDEN, NOT_OWNER = 403, 412
+UNKNOWN_HEADER, FORBIDDEN, NOT_OWNER = 400, 403, 412
 
 
 def centre_with(bed, **merges):
@@ -33,7 +33,8 @@ def take_anothers_record(bed):
     for secret in (guest["secret"], namesake, create(centre, victim["name"], "*:o")):
         for route in (f"{method} {path}" for method in ("PUT", "DELETE") for path in owned):
             body = {"n": 2, "writer": writer} if route.startswith("PUT") else None
-            expect(send(centre, secret, route, body, {"Mesh-Writer": writer})[0] == NOT_OWNER, route)
+            expect(send(centre, secret, route, body)[0] == NOT_OWNER, route)
+            expect(send(centre, secret, route, body, {"Mesh-Writer": writer})[0] == UNKNOWN_HEADER, route)
         expect(send(centre, secret, "PATCH /v1/records/carts/1", {"new": 1}, PATCH)[0] == NOT_OWNER, "a new field")
         writes = [{"op": "delete", "key": "A1"}, {"op": "put", "key": "A1", "value": 2}]
         expect(send(centre, secret, "POST /v1/batch", {"namespace": "holds", "writes": writes})[0] == NOT_OWNER, writes)
