@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Teaches schemathesis three rules that OpenAPI cannot express.
+"""Teaches schemathesis four rules that OpenAPI cannot express.
 
 `Mesh-Retry`, `Mesh-Idempotency` and `series` need an idempotency key. A field's name is limited in bytes rather than
-characters. A scan resumes only from a token that the server issued.
+characters. A scan resumes only from a token that the server issued. A batch names its site only once.
 """
 
 import re
@@ -20,6 +20,9 @@ def fitting(name):
 def before_call(_context, case, _arguments):
     if case.media_type == "application/merge-patch+json" and isinstance(case.body, dict):
         case.body = {fitting(name): value for name, value in case.body.items()}
+    names_site = case.path.startswith("/v1/batch") and isinstance(case.body, dict) and case.body.get("site") is not None
+    if names_site and case.query.get("site") == "hq":
+        del case.query["site"]
     # An increment always needs the key, and schemathesis omits it to check that.
     if case.path.endswith("/increment") or "Idempotency-Key" in case.headers:
         return
