@@ -85,7 +85,7 @@ class Releases(ConsoleTest):
         self.assertEqual(self.rows(), [[name, f"{len(text)} B"] for name, text in sorted(SPRING.items())])
 
     def test_paging_and_search(self):
-        self.publish("photos", {f"Dish-{index:03}.jpg": "" for index in range(120)})
+        self.publish("photos", {f"Dish-{index:03}.jpg": "" for index in range(120)}, "--allow-empty")
         self.open(self.centre, self.viewer)
         self.visit("/content/photos/1.2")
         self.see("1 to 50 of 120 files", "has no start page")
