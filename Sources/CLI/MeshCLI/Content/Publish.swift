@@ -41,7 +41,7 @@ struct Publish: KeyedCommand {
     @OptionGroup var keys: KeysOption
     @Option(help: "The audience: all, site:NAME or group:NAME.") var to = "all"
     @Option(help: "A description of the release.") var message = ""
-    @Option(help: "When to activate it, in each site's local time, such as 2026-12-24T06:00.")
+    @Option(help: "When to activate it, in each site's local time, such as 2036-12-24T06:00.")
     var activateAt = ""
     @OptionGroup var scheduled: ScheduleOptions
     @Option(help: "A rollout stage: site:NAME[,NAME], group:NAME, 10% or all. Repeatable.")
@@ -71,7 +71,7 @@ struct Publish: KeyedCommand {
             activateAt.isEmpty || ChannelSchedule.isValid(time: activateAt)
         else {
             throw ValidationError(
-                "--activate-at '\(activateAt)' is not a valid local time, such as 2026-12-24T06:00")
+                "--activate-at '\(activateAt)' is not a valid local time, such as 2036-12-24T06:00")
         }
         _ = try stages()
         try Publication.check(publishers: publishers, threshold: publishers)
