@@ -81,26 +81,27 @@ struct Leave: AsyncParsableCommand {
     private func soleContent(_ client: NodeClient) async throws -> [String] {
         let channels: [ChannelView] = try await client.content().channels
         if channels.allSatisfy(\.soleReleases.isEmpty) { return [] }
-        let received: Set<String> = try await receivedReleases(client)
+        let published: Set<String>? = try await publishedReleases(client)
         return channels.flatMap { channel in
             channel.soleReleases.compactMap { release -> String? in
                 // A rollback has the files of an earlier release.
                 let first: ReleaseView? = channel.releases.first { $0.manifest == release.manifest }
                 let number = String((first ?? release).release.map { $0 == "." ? "/" : $0 })
-                if received.contains("\(channel.channel)/\(number)") { return nil }
+                if published?.contains("\(channel.channel)/\(number)") == false { return nil }
                 return
                     "no other server is known to have the files of \(channel.channel) \(release.release); check 'meshctl content status' at the centre, or publish them again afterwards"
             }
         }
     }
 
-    /// The keys of the releases that a shop did not publish, for which the centre answers.
-    private func receivedReleases(_ client: NodeClient) async throws -> Set<String> {
+    /// The keys of the releases that a shop's server published. Nil for the centre, which answers
+    /// for all.
+    private func publishedReleases(_ client: NodeClient) async throws -> Set<String>? {
         let own: StatusView = try await client.status()
-        if own.role == "central" { return [] }
+        if own.role == "central" { return nil }
         var keys: Set<String> = []
         let feed: FeedLines = try await client.changes(namespace: "_content", follow: false)
-        for try await case .change(let record) in feed where record.author != own.id {
+        for try await case .change(let record) in feed where record.author == own.id {
             keys.insert(record.key)
         }
         return keys
