@@ -288,7 +288,7 @@ class RegularAPI(unittest.TestCase):
             try {
               const { Site } = await import('/client.js');
               const site = new Site({ token: location.hash.slice(1) });
-              await site.put('stock', 'page', 7);
+              await site.put('stock', 'page', 7, { site: 'hq' });
               console.log(`RESULT ${(await site.get('stock', 'page')).value} END`);
             } catch (error) { console.log(`RESULT ${error} END`); }
             </script>"""

@@ -71,5 +71,5 @@ def test_the_advice_for_a_dead_server_is_a_replace_command_that_works(mesh, cent
     assert re.search(r"york +Offline", offline) and "WAN" in offline and "meshctl replace" in offline
     warning = centre.ctl("revoke", "york/b", f"--keys={mesh.keys}", "--dry-run").stdout
     assert "destroys records" in warning and "meshctl replace york/b" in warning
-    centre.ctl(*advice.split(), f"--keys={mesh.keys}")
+    centre.ctl(*advice.split(), f"--keys={mesh.keys}", "--yes")
     assert (centre.sandbox.path / "new.ticket").exists()

@@ -161,7 +161,7 @@ class Rotations(Operators):
         self.assertIn("has retired or lacks", self.two.ctl("keys", "merge", "--confirm=test", check=False).stderr)
         for file in self.mesh.keys.glob("root-2-*.key"):
             shutil.copy(file, self.sandbox.path / "copy")
-        self.assertIn("becomes valid again", self.one.ctl("keys", "merge", "--keys=copy", "--confirm=test").stdout)
+        self.assertIn("becomes valid again", self.one.ctl("keys", "merge", "--keys=copy", "--confirm=test").stderr)
         retired, current = (
             bytes(SigningKey((self.mesh.keys / name).read_bytes()).verify_key).hex()
             for name in ("root-1.key", "root-2-1.key")

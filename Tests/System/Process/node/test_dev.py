@@ -74,7 +74,7 @@ class DevMesh(unittest.TestCase):
 
     def test_never_takes_commands_meant_for_another_server(self):
         real = Mesh(self.sandbox).join("real")
-        real.start()
+        real.start("--http-loopback=open")
         self.start()
         self.ctl("context", "add", "hq", f"--url=http://127.0.0.1:{real.http_port}")
         self.ctl("context", "use", "hq")
