@@ -65,12 +65,13 @@ def test_a_failing_statement_replaces_a_working_one_only_with_consent(centre):
     assert "fails" in centre.ctl("statement", "create", "s1", failing).stderr
     centre.ctl("statement", "create", "s1", f"{failing} LIMIT 1")
     centre.ctl("statement", "create", "s1", working)
-    risk = "risk: clients lose the working statement s1"
-    assert risk in refusal(centre.attempt("statement", "create", "s1", failing))
+    risk = "clients lose the working statement s1"
+    assert f"risk: {risk}" in refusal(centre.attempt("statement", "create", "s1", failing))
     declared = centre.ctl("fleet", "export").stdout
     assert working in declared
     (centre.sandbox.path / "fleet.yaml").write_text(declared.replace(working, failing))
-    assert risk in refusal(centre.attempt("fleet", "apply", "--keys=keys"))
+    applied = centre.attempt("fleet", "apply", "--keys=keys")
+    assert "add --yes" in refusal(applied) and f"! {risk}" in applied.stdout
     centre.ctl("statement", "create", "s1", failing, "--yes")
     assert failing in centre.ctl("statement", "list").stdout
 

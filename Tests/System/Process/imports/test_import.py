@@ -411,7 +411,7 @@ class ImportFleet(unittest.TestCase):
             self.assertEqual(similar("batch", file, "--out-dir=similar", *flags), pairs)
         single = ("create", "--node=c", "--out=single.ticket")
         self.assertEqual(similar(*single, "--site=SOHO", "--group=NORTH"), [("SOHO", "Soho"), ("NORTH", "north")])
-        self.assertEqual(similar(*single, "--site=soho"), [])
+        self.assertEqual(similar(*single, "--site=soho", "--yes"), [])
 
     def test_a_fleet_table_is_decoded_and_padded_like_an_import(self):
         file = save("site;node;Właściciel;central\r\nlodz;a;Żaneta\r\n".encode("cp1250"))
