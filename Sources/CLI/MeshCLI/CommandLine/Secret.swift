@@ -36,16 +36,18 @@ struct Secret: Equatable, CustomStringConvertible {
 
     /// Returns nil for any other file, and for what is not a regular file or cannot be read.
     static func find(at path: String) -> Secret? {
-        guard DraftFile.isRegularOrAbsent(path), let file = try? SystemFile(path),
-            let head = try? file.read(upTo: 8 << 10, at: 0)
+        guard DraftFile.isRegularOrAbsent(path) else { return nil }
+        // The command that sends or replaces the file reports why it cannot.
+        guard let file = try? SystemFile(path), let head = try? file.read(upTo: 8 << 10, at: 0)
         else { return nil }
         if head.starts(with: BackupCipher.passphraseMagic) { return lockedBackup }
         if BackupInput.isBackup(startingWith: head) {
             return BackupInput.origin(of: file, head: head) ?? Secret(description: "a backup")
         }
-        let text: String = String(decoding: head, as: UTF8.self).stripped
+        let text = String(decoding: head, as: UTF8.self).stripped
         if text.hasPrefix(TicketFile.prefix) {
             try? Sodium.start()
+            // A ticket that cannot be read to its end is still a ticket.
             let whole = String(decoding: (try? file.read(upTo: 1 << 20)) ?? [], as: UTF8.self)
             let server: String? = try? TicketFile(text: whole.stripped).ticket.fullName
             return ticket(for: server ?? "an unknown server")
