@@ -27,7 +27,7 @@ struct BackupCommand: AsyncParsableCommand {
     @Flag(help: "Encrypt with a passphrase instead, which is prompted for.") var encrypt = false
     @Option(help: "Encrypt with the passphrase on the first line of this file instead.")
     var passphraseFile: String?
-    @Flag(help: "Write an unencrypted tar archive. Whoever reads it can act as the server.")
+    @Flag(help: "Write an unencrypted tar archive. Anyone with it can act as the server.")
     var plain: Bool = false
     @OptionGroup var connection: Connection
 

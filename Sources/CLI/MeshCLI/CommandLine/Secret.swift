@@ -68,7 +68,7 @@ struct Secret: Equatable, CustomStringConvertible {
     static func risks(ofSending paths: [String], to place: String) -> [String] {
         let found: [String] = paths.compactMap { path in find(at: path).map { "\(path) (\($0))" } }
         if found.isEmpty { return [] }
-        return ["whoever can read '\(place)' will get \(Console.abbreviated(found))"]
+        return ["every reader of '\(place)' will get \(Console.abbreviated(found))"]
     }
 
     private static func suffix(of path: String) -> Substring {

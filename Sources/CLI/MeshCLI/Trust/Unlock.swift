@@ -101,7 +101,7 @@ struct Unlock: AsyncParsableCommand {
         let name = server.split(separator: "/").last.map(String.init) ?? server
         if challenge != nil { await warnIfRunning(server, at: client) }
         try consent.require(
-            ["whoever has the disk of \(server) will be able to read it"], naming: name)
+            ["anyone with the disk of \(server) will be able to read it"], naming: name)
         if let challenge {
             Console.line(try await client.unlockCode(for: server, challenge: challenge))
             return Console.report(

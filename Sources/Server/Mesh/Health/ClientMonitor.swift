@@ -121,7 +121,7 @@ package final class ClientMonitor: Sendable {
         loopbackWatch.withLock { $0?.isActive(in: meshVersion, atMs: store.nowMs) == true }
     }
 
-    /// Lets the watch begin anew with the next upgrade, because this one is being undone.
+    /// Restarts the watch with the next upgrade, because this one is being undone.
     func abandonLoopbackWatch() {
         guard isWatchingLoopback else { return }
         store.attempt("forget the time of the upgrade") { try loopbackFile.remove() }
